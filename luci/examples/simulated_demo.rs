@@ -3,7 +3,7 @@
 
 #![expect(clippy::print_stdout, reason = "the demo prints to the terminal")]
 
-#[path = "../tests/it/fake.rs"]
+#[path = "../tests/it/fake/mod.rs"]
 mod fake;
 #[path = "../tests/it/simulated_demo.rs"]
 mod simulated_demo;

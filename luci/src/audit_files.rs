@@ -7,15 +7,14 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use anyhow::Context as _;
-use backend::clock;
 use backend::repo::Repo;
 use backend::repo::audit::{AuditEntry, NewAudit};
 use backend::repo::audit_files::AuditFile;
-use backend::tokens;
+use backend::{clock, tokens};
 use sha2::{Digest as _, Sha256};
 use shared::sentence;
 
-use crate::backup::make_folder;
+use crate::state_folder::make_folder;
 
 /// Subfolder of the state folder for the files.
 pub const FOLDER: &str = "audit";

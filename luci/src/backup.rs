@@ -1,10 +1,9 @@
 //! `luci backup` and `luci restore`. A backup is one folder with the console's whole state: the database, and the
-//! certificates with their keys, including the one that the nodes have pinned. Called by the commands; `serve` takes
-//! the lock.
+//! certificates with their keys, including the one that the nodes have pinned. Called by the commands.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::Write as _;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, chown};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
@@ -12,11 +11,9 @@ use backend::repo::Repo;
 use backend::tokens;
 use sha2::{Digest as _, Sha256};
 
-use crate::server::open_repo;
 use crate::settings::Store;
+use crate::state_folder::{DATABASE, SET_ASIDE, StateLock, create_private, give_to_owner_of, make_folder, open_repo};
 
-/// Name of the database in the state folder and in a backup.
-pub const DATABASE: &str = "luci.db";
 /// SQLite's auxiliary files.
 const SUFFIXES: [&str; 2] = ["luci.db-wal", "luci.db-shm"];
 /// Keys and certificates.
@@ -25,48 +22,6 @@ const KEYS: [&str; 4] = ["client.crt", "client.key", "server.crt", "server.key"]
 const MANIFEST: &str = "backup.txt";
 /// First line of the manifest.
 const TITLE: &str = "luci backup";
-/// Lock file for exclusive use of the state folder.
-const LOCK: &str = "lock";
-
-/// Creates a folder that only its owner can read, unless it exists.
-pub fn make_folder(folder: &Path) -> anyhow::Result<()> {
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    made.with_context(|| format!("creating the directory {}", folder.display()))
-}
-
-/// Creates an empty file that only its owner can read, unless it exists. SQLite would create one that everybody can
-/// read; it keeps the mode of an existing file, and gives it to its auxiliary files.
-pub fn create_private(path: &Path) -> std::io::Result<()> {
-    OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(path).map(drop)
-}
-
-/// Restricts the state folder to one server or restore at a time; released on drop.
-#[derive(Debug)]
-pub struct StateLock(#[expect(dead_code, reason = "held for its lock")] File);
-
-impl StateLock {
-    /// Takes the lock; fails if another process holds it.
-    pub fn take(state_dir: &Path) -> anyhow::Result<Self> {
-        let path = state_dir.join(LOCK);
-        let file = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&path);
-        let file = file.with_context(|| format!("opening {}", path.display()))?;
-        give_to_owner_of(state_dir, &path)?;
-        match file.try_lock() {
-            Ok(()) => Ok(Self(file)),
-            Err(_) => bail!("{} is in use; stop luci first (systemctl stop luci)", state_dir.display()),
-        }
-    }
-}
-
-/// Changes a file's owner to that of the state folder: root may run the restore, but the service runs as another user.
-fn give_to_owner_of(state_dir: &Path, path: &Path) -> anyhow::Result<()> {
-    if !rustix::process::geteuid().is_root() {
-        return Ok(());
-    }
-    let owner = fs::metadata(state_dir).with_context(|| format!("reading {}", state_dir.display()))?;
-    chown(path, Some(owner.uid()), Some(owner.gid()))
-        .with_context(|| format!("changing the owner of {}", path.display()))
-}
 
 fn checksum(path: &Path) -> anyhow::Result<String> {
     let bytes = fs::read(path).with_context(|| format!("reading {}", path.display()))?;
@@ -202,9 +157,6 @@ fn remove_file_database(state_dir: &Path) -> anyhow::Result<()> {
     }
     Ok(())
 }
-
-/// Name prefix of a folder with the state before a restore; followed by the time.
-pub(crate) const SET_ASIDE: &str = "before-restore-";
 
 /// Moves the current state aside.
 fn set_aside(state_dir: &Path) -> anyhow::Result<Option<PathBuf>> {

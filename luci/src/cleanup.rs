@@ -8,7 +8,7 @@ use backend::app::App;
 use backend::clock;
 
 use crate::audit_files;
-use crate::backup::SET_ASIDE;
+use crate::state_folder::SET_ASIDE;
 
 const EVERY: Duration = Duration::from_secs(3600);
 const DAY_MS: i64 = 24 * 3600 * 1000;

@@ -14,3 +14,4 @@ pub mod http;
 pub mod metrics;
 pub mod server;
 pub mod settings;
+pub mod state_folder;

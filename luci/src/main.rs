@@ -11,9 +11,8 @@ use backend::app::login::{check_password, check_user_name, hash_password};
 use backend::repo::users::Role;
 use clap::Parser as _;
 use journal::JournalLine;
-use luci::backup;
-use luci::server;
 use luci::settings::{Cli, Store, UserVerb, Verb};
+use luci::{backup, server, state_folder};
 use tracing_subscriber::EnvFilter;
 
 /// Shutdown timeout for blocking calls, such as PAM querying a directory that is down.
@@ -80,11 +79,11 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
 
 async fn user(store: &Store, command: UserVerb) -> anyhow::Result<()> {
     // An account can be added before the first start. For other commands, a missing database indicates a mistyped path.
-    let is_here = store.database_url.is_some() || store.state_dir.join(backup::DATABASE).exists();
+    let is_here = store.database_url.is_some() || store.state_dir.join(state_folder::DATABASE).exists();
     if !matches!(command, UserVerb::Add { .. }) && !is_here {
         bail!("{}", backup::no_database(&store.state_dir));
     }
-    let repo = server::open_repo(store).await?;
+    let repo = state_folder::open_repo(store).await?;
     let mut out = io::stdout().lock();
     match command {
         UserVerb::Add { name, role, pam } => {

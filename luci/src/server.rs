@@ -10,16 +10,15 @@ use axum_server::Handle;
 use axum_server::tls_rustls::{RustlsAcceptor, RustlsConfig};
 use backend::app::{App, login};
 use backend::machine;
-use backend::repo::Repo;
 use backend::resume::resume;
 use backend::ricci_client::RicciClients;
 use backend::tls::{self, Identity, Purpose};
 use hyper_util::rt::TokioTimer;
 
-use crate::backup::{self, StateLock};
 use crate::connections::{ConnectionLimiter, Limits};
 use crate::http;
 use crate::settings::{ServeOptions, Store};
+use crate::state_folder::{self, StateLock, open_repo};
 
 /// Timeout for receiving request headers, and idle timeout of HTTP/1 connections.
 const HEAD_WAIT: Duration = Duration::from_secs(30);
@@ -30,25 +29,10 @@ const HEAD_MAX_BYTES_HTTP2: u32 = 64 * 1024;
 /// Opens the state folder and creates missing files.
 pub async fn open(store: impl Into<Store>, host_name: &str) -> anyhow::Result<App> {
     let store = store.into();
-    backup::make_folder(&store.state_dir)?;
+    state_folder::make_folder(&store.state_dir)?;
     let identity = tls::load_or_make(&store.state_dir, "client", host_name, Purpose::Client)?;
     let repo = Box::pin(open_repo(&store)).await?;
     Ok(App::new(repo, RicciClients::new(identity)))
-}
-
-/// Opens only the database, for command-line use.
-pub async fn open_repo(store: &Store) -> anyhow::Result<Repo> {
-    if let Some(url) = &store.database_url {
-        // The URL may contain a password.
-        return Repo::connect(url).await.context("connecting to the database that LUCI_DATABASE_URL names");
-    }
-    backup::make_folder(&store.state_dir)?;
-    let path = store.state_dir.join(backup::DATABASE);
-    // Closing a file would release the locks of connections that this process already has.
-    if !path.exists() {
-        backup::create_private(&path).with_context(|| format!("creating {}", path.display()))?;
-    }
-    Repo::open(&path).await.with_context(|| format!("opening {}", path.display()))
 }
 
 /// Serves until SIGTERM or SIGINT.
@@ -59,7 +43,7 @@ pub async fn serve(store: Store, serving: ServeOptions) -> anyhow::Result<()> {
     // If a host name is configured, only that name is printed.
     let others = if host_name.is_some() { Vec::new() } else { reachable_at(listen.ip()) };
     let host_name = host_name.unwrap_or_else(machine::name);
-    backup::make_folder(state_dir)?;
+    state_folder::make_folder(state_dir)?;
     let _lock = StateLock::take(state_dir)?;
     let mut app = open(store.clone(), &host_name).await?;
     // An empty value counts as unset.

@@ -2,10 +2,9 @@
 //! which features it stands for. The cluster uses a feature only while every member supports it.
 
 use crate::agents::mapping;
-use crate::conf::model::Conf;
+use crate::conf::model::{Conf, Service};
 use crate::conf::prerequisite::Prerequisite;
 use crate::conf::{backup, client_check};
-use crate::placement::rules;
 use crate::status::ClusterStatus;
 
 /// The protocol of this release. Earlier releases have 2, 7, 8, 9, 10 and 11.
@@ -275,7 +274,13 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
             service.database.as_ref().filter(|it| !it.access.is_empty()).map(|_| access),
             service.database.as_ref().filter(|it| it.restart() > 0).map(|_| restart),
         ];
-        own.into_iter().flatten().chain(rules::requirements(service))
+        own.into_iter().flatten().chain(requirements(service))
     });
     used.find(|used| !used.feature.is_in(protocol))
+}
+
+/// The rules of a service that older members lack.
+pub(crate) fn requirements(service: &Service) -> impl Iterator<Item = Requirement> {
+    let rules = [(!service.needs.is_empty(), "needs", Feature::Copies)];
+    rules.into_iter().filter(|(is_used, ..)| *is_used).map(|(_, attribute, feature)| Requirement { attribute, feature })
 }

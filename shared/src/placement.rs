@@ -7,6 +7,7 @@ pub mod losses;
 pub mod prerequisites;
 pub mod promotion;
 pub mod rules;
+pub mod usage;
 
 use std::collections::BTreeMap;
 

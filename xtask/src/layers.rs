@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use syn::visit::{self, Visit};
 
-use crate::tidy;
+use crate::sources::collect;
 
 /// A crate with layers.
 struct LayeredCrate {
@@ -101,7 +101,7 @@ pub(crate) fn check(engine: &[(PathBuf, String)], complaints: &mut Vec<String>) 
 /// The source files of a crate: path below `src`, text.
 fn sources(name: &str) -> Result<Vec<(PathBuf, String)>> {
     let (root, mut paths) = (Path::new(name).join("src"), Vec::new());
-    tidy::collect(&root, "rs", &mut paths)?;
+    collect(&root, "rs", &mut paths)?;
     paths.iter().map(|path| Ok((path.strip_prefix(&root)?.to_owned(), fs::read_to_string(path)?))).collect()
 }
 

@@ -35,6 +35,7 @@ mod run;
 mod scratch;
 mod selection;
 mod shell;
+mod sources;
 mod stories;
 mod tally;
 mod templates;

@@ -46,7 +46,7 @@ struct Line {
 pub(crate) fn check(complaints: &mut Vec<String>) -> Result<String> {
     let text = fs::read_to_string(MAP).with_context(|| format!("{MAP} cannot be read"))?;
     let mut files = Vec::new();
-    crate::tidy::collect(Path::new(STORIES), "txt", &mut files)?;
+    crate::sources::collect(Path::new(STORIES), "txt", &mut files)?;
     let present = files.iter().filter_map(|path| path.file_stem()).map(|stem| stem.to_string_lossy().into_owned());
     let present: BTreeSet<String> = present.collect();
     let exists = |path: &str| Path::new(path).exists();

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use crate::tidy::collect;
+use crate::sources::collect;
 
 const COLUMNS: usize = 120;
 

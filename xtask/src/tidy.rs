@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::gate::capabilities;
 use crate::programs::PROGRAMS_WITH_TESTS;
+use crate::sources::collect;
 use crate::{citations, layers, run, stories, templates};
 
 /// Each crate, the workspace crates that it may use, and the crates that it must never use.
@@ -153,22 +154,6 @@ fn check_features(complaints: &mut Vec<String>) -> Result<()> {
     for changed in crates("normal,build")?.difference(&crates("normal,build,dev")?) {
         complaints.push(format!("a dev-dependency adds a feature to {changed}; make it a normal dependency"));
     }
-    Ok(())
-}
-
-pub(crate) fn collect(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) -> Result<()> {
-    let Ok(entries) = fs::read_dir(folder) else { return Ok(()) };
-    for entry in entries {
-        let path = entry?.path();
-        if path.is_dir() {
-            if path.file_name().is_some_and(|name| name != "target" && name != "fixtures") {
-                collect(&path, ending, found)?;
-            }
-        } else if path.extension().is_some_and(|extension| extension == ending) {
-            found.push(path);
-        }
-    }
-    found.sort();
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeId, ServiceName};
-use shared::placement::constraints::Position;
+use shared::placement::usage::Position;
 
 use crate::policy::obstacles::obstacle;
 use crate::state::placement::{Load, eligible_nodes, rank};

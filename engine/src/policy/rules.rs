@@ -6,8 +6,9 @@
 use shared::conf::model::Service;
 use shared::feature::Feature;
 use shared::ids::{NodeId, ServiceName, Time};
-use shared::placement::constraints::{Position, fits_alone, misfit, standing, unmet_requirement};
+use shared::placement::constraints::{fits_alone, misfit, standing, unmet_requirement};
 use shared::placement::promotion::score;
+use shared::placement::usage::Position;
 use shared::status::Reason;
 use shared::text::ServiceState;
 

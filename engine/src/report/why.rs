@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use shared::conf::model::{Conf, Service};
 use shared::ids::{NodeId, ServiceName, Time};
-use shared::placement::rules::{Usage as _, Veto};
+use shared::placement::rules::Veto;
+use shared::placement::usage::Usage as _;
 use shared::placement::{NodeRating, RatingContext, RatingLevel, RatingReason, constraints, evaluate};
 use shared::sentence;
 use shared::status::RequestStatus;
@@ -20,11 +21,10 @@ use crate::policy::precedence::Queue;
 use crate::policy::services::{ServiceView, choose_node};
 use crate::runner::assignment::LocalQuorum;
 use crate::state::copies::{CopyState, is_in_domain};
-use crate::state::dependency;
 use crate::state::placement::{Load, eligible_nodes, situation};
 use crate::state::record::{ServiceRecord, restarts_used};
 use crate::state::replicated::{ReplicatedState, node_name};
-use crate::state::rivals;
+use crate::state::{dependency, rivals};
 
 impl Engine {
     /// Why a service is in its state, and on its node; `None`: this node does not know the service.

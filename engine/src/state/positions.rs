@@ -3,7 +3,7 @@
 
 use shared::conf::model::Conf;
 use shared::ids::{NodeId, ServiceName};
-use shared::placement::constraints::Position;
+use shared::placement::usage::Position;
 use shared::status::Command;
 use shared::text::ServiceState;
 

@@ -48,7 +48,7 @@ pub(crate) async fn write(store: &Store, events: i64, versions: i64) -> Result<(
     match &store.database_url {
         Some(url) => write_to!(PgPool::connect(url).await?, events, versions),
         None => {
-            let path = store.state_dir.join(luci::backup::DATABASE);
+            let path = store.state_dir.join(luci::state_folder::DATABASE);
             write_to!(SqlitePool::connect(&format!("sqlite://{}", path.display())).await?, events, versions);
         }
     }

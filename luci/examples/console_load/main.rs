@@ -6,7 +6,7 @@
 
 mod browsers;
 mod cluster;
-#[path = "../../tests/it/fake.rs"]
+#[path = "../../tests/it/fake/mod.rs"]
 mod fake;
 mod history;
 mod report;

@@ -6,8 +6,8 @@ use crate::fake::{Fake, PASSWORD};
 use crate::support::TestApp;
 use axum::http::StatusCode;
 use backend::repo::users::Role;
-use luci::backup::{self, StateLock};
-use luci::server;
+use luci::state_folder::StateLock;
+use luci::{backup, server};
 
 #[tokio::test]
 async fn a_restored_backup_manages_the_same_clusters_and_needs_a_new_login() {

@@ -52,6 +52,7 @@ pub mod overview;
 pub mod placement;
 pub mod predictions;
 pub mod preferred;
+pub mod problem_panel;
 pub mod readiness;
 pub mod recovery_steps;
 pub mod remedies;
@@ -76,6 +77,7 @@ pub mod usage;
 pub mod users;
 pub mod versions;
 pub mod watchdog;
+pub mod weak_point;
 pub mod witness;
 
 use backend::app::Principal;

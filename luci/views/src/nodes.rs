@@ -13,7 +13,7 @@ use management::wire::api::NodeReport;
 use shared::conf::model::Conf;
 use shared::ids::NodeName;
 use shared::sentence;
-use shared::sentence::{Sentence, Text};
+use shared::sentence::Text;
 use shared::status::{FenceConfirmationKind, FencingStatus, FencingStep, Membership, NodeStatus, fencing_advice};
 use shared::watch::Watch;
 
@@ -24,6 +24,7 @@ use super::fence_tests::StandingsPanel;
 use super::form_errors::FormErrors;
 use super::head::HeadPanel;
 use super::node_row::NodeRowForm;
+use super::trouble::beside_button;
 use super::usage::GraphsPanel;
 use super::{Shell, time};
 
@@ -364,12 +365,6 @@ pub fn fencing_note(node: &NodeStatus) -> Text {
 /// What to do about the fencing of a node. The pages have a button for the command that the engine suggests.
 pub fn advice(node: &NodeStatus, fencing: &FencingStatus) -> Text {
     beside_button(fencing_advice(&node.name, node.member, fencing.step, fencing.last.as_ref()))
-}
-
-/// The advice about a failed node without its command.
-pub fn beside_button(mut advice: Sentence) -> Text {
-    advice.id = advice.id.replace("run: fence_ack_manual {name}", "confirm it.").into();
-    advice.into()
 }
 
 /// The last fencing of a node.

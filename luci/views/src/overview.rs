@@ -12,9 +12,9 @@ use super::events::EventsPanel;
 use super::head::HeadPanel;
 use super::incidents::IncidentsPanel;
 use super::matrix::MatrixPanel;
+use super::problem_panel::TroublePanel;
 use super::requests::RequestsPanel;
 use super::tiles::TilesPanel;
-use super::trouble::TroublePanel;
 
 /// The overview page of a cluster.
 #[derive(Debug, Template)]

@@ -12,7 +12,7 @@ use shared::sentence::Text;
 use shared::status::{ClusterStatus, Membership};
 
 use super::offers::Offers;
-use super::survival::WeakPointLine;
+use super::weak_point::WeakPointLine;
 
 /// A button: opens a page, or sends a form with these fields.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,21 +1,14 @@
-//! The problems of a cluster, with buttons to resolve them. Updated live.
+//! The problems of a cluster, with buttons to resolve them.
 
-use std::collections::BTreeSet;
-
-use askama::Template;
 use backend::app::Principal;
-use backend::language::filters;
-use backend::repo::tasks::{Task, TaskState};
 use backend::watcher::Snapshot;
 use management::judgement::health::{Health, Problem, ProblemKind, Severity};
 use shared::ids::ServiceName;
 use shared::sentence;
-use shared::sentence::Text;
+use shared::sentence::{Sentence, Text};
 
 use super::age::Age;
-use super::head::told_work;
 use super::remedies::{Remedy, buttons, lacks_all_fencing};
-use super::tasks::TaskLine;
 
 /// A problem with its remedies.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,40 +24,8 @@ pub struct ProblemView {
     pub related: Vec<Text>,
 }
 
-/// The problems and the open tasks that the headline does not tell of.
-#[derive(Debug, Template)]
-#[template(path = "overview/trouble.html")]
-pub struct TroublePanel {
-    pub csrf: String,
-    pub troubles: Vec<ProblemView>,
-    /// The problems take one line: they are many, or only warnings beside an outage.
-    pub is_folded: bool,
-    pub tasks: Vec<TaskLine>,
-}
-
-impl TroublePanel {
-    /// `tasks`: the open ones of this cluster.
-    pub fn new(cluster: &str, snapshot: &Snapshot, tasks: &[Task], who: &Principal) -> Self {
-        let health = snapshot.health();
-        let mut checked = BTreeSet::from_iter(health.leading().and_then(checked_service));
-        let apart = health.others().filter(|&problem| checked_service(problem).is_none_or(|it| checked.insert(it)));
-        let troubles: Vec<ProblemView> =
-            apart.map(|it| ProblemView::new(cluster, it.clone(), snapshot, who).with_related(&health)).collect();
-        let is_outage = health.severity() == Some(Severity::Error);
-        let only_warnings = troubles.first().is_some_and(|first| first.problem.severity == Severity::Warning);
-        let told = told_work(&health).map(|work| &work.task);
-        let is_shown = |task: &&Task| Some(&task.id) != told && (!is_outage || task.state == TaskState::Running);
-        Self {
-            csrf: who.csrf().to_owned(),
-            is_folded: troubles.len() > 2 || (is_outage && only_warnings),
-            troubles,
-            tasks: tasks.iter().filter(is_shown).map(|task| TaskLine::new(task, Some(cluster))).collect(),
-        }
-    }
-}
-
 /// The service, if this is a failed check of one of its nodes. Such problems share a banner.
-fn checked_service(problem: &Problem) -> Option<&ServiceName> {
+pub(crate) fn checked_service(problem: &Problem) -> Option<&ServiceName> {
     problem.services.first().filter(|_| problem.kind == ProblemKind::Failover)
 }
 
@@ -82,7 +43,7 @@ impl ProblemView {
         let (remedies, is_new) = (buttons(cluster, &problem, snapshot, who), lacks_all_fencing(&problem, snapshot));
         let about_fencing =
             problem.advice.as_ref().and_then(Text::sentence).filter(|_| problem.kind == ProblemKind::NodeFailed);
-        let advice = about_fencing.cloned().map(super::nodes::beside_button).or_else(|| problem.advice.clone());
+        let advice = about_fencing.cloned().map(beside_button).or_else(|| problem.advice.clone());
         let details = [problem.plain_cause(), problem.next.as_ref(), advice.as_ref().filter(|_| !is_new)]
             .into_iter()
             .flatten()
@@ -145,4 +106,10 @@ fn followed_by(first: Text, rest: Text) -> Text {
 /// How long a problem has lasted. A failed use of a fence method is an event.
 pub(crate) fn age_of(problem: &Problem) -> Option<Age> {
     problem.since.filter(|_| problem.kind != ProblemKind::FenceMethodFailed).map(Age::since)
+}
+
+/// The advice about a failed node without its command.
+pub fn beside_button(mut advice: Sentence) -> Text {
+    advice.id = advice.id.replace("run: fence_ack_manual {name}", "confirm it.").into();
+    advice.into()
 }

@@ -13,12 +13,10 @@ use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 use shared::socket::{LINE_MAX_BYTES, Reply, SOCKET_PATH, STORE_LIMIT, SocketRequest};
 
 use crate::console::complain;
+use crate::time_limit::query_limit;
 
 /// Overrides [`SOCKET_PATH`].
 pub const SOCKET_VARIABLE: &str = "RGMANAGER_SOCKET";
-
-/// Raises the time limits of queries to this many seconds, for an overloaded machine.
-pub const TIMEOUT_VARIABLE: &str = "CLUSTER_QUERY_TIMEOUT";
 
 /// Time limit for accepting a request. A request is accepted after it was delivered to all members. If a member
 /// fails, this takes until corosync has formed a new ring.
@@ -65,12 +63,6 @@ pub enum AskError {
 /// Path of the control socket.
 pub fn socket_path() -> PathBuf {
     std::env::var_os(SOCKET_VARIABLE).map_or_else(|| PathBuf::from(SOCKET_PATH), PathBuf::from)
-}
-
-/// `usual`, or what [`TIMEOUT_VARIABLE`] asks for.
-pub(crate) fn query_limit(usual: Duration) -> Duration {
-    let seconds = std::env::var(TIMEOUT_VARIABLE).ok().and_then(|text| text.parse::<u32>().ok());
-    usual.max(Duration::from_secs(seconds.unwrap_or(0).into()))
 }
 
 /// A connection for any number of consecutive requests.

@@ -36,6 +36,7 @@ pub mod rg_test;
 mod rgmanager_status;
 pub mod root_ticket;
 pub mod stored_conf;
+pub mod time_limit;
 pub mod validate;
 
 pub use release::VERSION;

@@ -7,7 +7,7 @@ use shared::ids::{NodeId, NodeName};
 use node::corosync::Value;
 use node::corosync::query::{self, QueryError};
 
-use crate::client::query_limit;
+use crate::time_limit::query_limit;
 
 /// `CS_ERR_ACCESS`: only root and users in the uidgid files can access corosync.
 const COROSYNC_ERROR_ACCESS: i32 = 11;

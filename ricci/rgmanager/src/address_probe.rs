@@ -14,8 +14,8 @@ use shared::conf::{Finding, LoadedConf, load};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::agents::{OCF_ERR_GENERIC, OCF_NOT_RUNNING, OCF_SUCCESS, RunSpec, Runner, essentials};
 use super::links;
+use super::run::{OCF_ERR_GENERIC, OCF_NOT_RUNNING, OCF_SUCCESS, RunSpec, Runner, essentials};
 use node::corosync::query;
 use node::process::{self, ProcessResult, Program, Termination};
 

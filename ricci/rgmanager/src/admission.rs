@@ -6,8 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use node::corosync::query::{self, QueryError};
-use node::corosync::{RuntimeConf, Value};
+use node::corosync::{RuntimeConf, Value, query};
 use node::corosync_conf::{self, Purpose, hostname};
 use node::files::{self, off_loop};
 use node::managers;
@@ -16,8 +15,9 @@ use shared::ids::{NodeId, Time};
 use shared::status::Alarm;
 
 use super::clock::Clock;
+use super::identity::{self, DEADLINE, ask};
 use super::options::{Options, StartError};
-use super::{alarms, identity, systemd};
+use super::{alarms, systemd};
 
 /// Delay between queries while corosync is not running yet.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -25,8 +25,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 const ATTEMPTS: u32 = 30;
 /// A failed corosync is started at every such attempt. systemd allows five starts in 10 s.
 const ATTEMPTS_PER_START: u32 = 3;
-/// Timeout for each query.
-pub(super) const DEADLINE: Duration = Duration::from_secs(2);
 const UNIT: &str = "corosync.service";
 /// Written when corosync starts.
 const PID_FILE: &str = "/run/corosync.pid";
@@ -156,9 +154,4 @@ async fn wait_for_corosync(
         attempt += 1;
         tokio::time::sleep(PAUSE).await;
     }
-}
-
-/// The ID of this node and the configuration of its corosync.
-pub(super) async fn ask() -> Result<(NodeId, RuntimeConf), QueryError> {
-    Ok((query::local_node(DEADLINE).await?, RuntimeConf::query(DEADLINE).await?))
 }

@@ -18,30 +18,23 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::address;
 use super::cgroup::Cgroups;
 use super::clock::millis;
-use super::file_system_check;
 use super::known_passwords::KnownPasswords;
-use super::leftover;
 use super::leftover_processes::{self, ProcessCleanup};
-use super::links;
 use super::masking::{mask, mask_log};
-pub use super::places::{OCF_ROOT, SystemPaths};
-pub(crate) use super::run::{
+use super::places::{AGENT_STATE, SystemPaths};
+use super::run::{
     NOT_MOVED, OCF_DEGRADED, OCF_DEGRADED_PROMOTED, OCF_ERR_ARGS, OCF_ERR_GENERIC, OCF_ERR_INSTALLED, OCF_ERR_PERM,
-    OCF_ERR_UNIMPLEMENTED, OCF_NOT_RUNNING, OCF_RUNNING_PROMOTED, OCF_SUCCESS, SEARCH_PATH, essentials, lock,
+    OCF_ERR_UNIMPLEMENTED, OCF_NOT_RUNNING, OCF_RUNNING_PROMOTED, OCF_SUCCESS, RunResult, RunSpec, Runner, essentials,
+    lock,
 };
-pub use super::run::{RunResult, RunSpec, Runner};
 use super::settings::Settings;
 use super::withheld::withhold_quotes;
-use super::{address_probe, mounts, ports, systemd};
+use super::{address, address_probe, file_system_check, leftover, links, mounts, ports, systemd};
 use node::guests::choose_definition;
 use node::process::{self, ProcessResult, Program, Termination};
 use node::secrets::SecretError;
-
-/// Where agents keep small state files that must not survive a boot. The packaged agents expect it to exist.
-pub(super) const AGENT_STATE: &str = "/run/resource-agents";
 
 /// Maximum concurrent checks. More would only compete for the processors. A hanging check blocks its slot until its
 /// timeout.

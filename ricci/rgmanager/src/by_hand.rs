@@ -14,11 +14,13 @@ use shared::ids::{NodeName, ResourceName, ServiceName, Time};
 use shared::status::Failure;
 use tokio::sync::mpsc;
 
-use super::agents::{RunResult, RunSpec, Runs, SystemPaths};
-use super::plan;
+use super::agents::Runs;
+use super::places::SystemPaths;
 use super::replicas::{Replicas, View};
-use super::systemd::{self, permits};
+use super::run::{RunResult, RunSpec};
+use super::systemd::permits;
 use super::times::Times;
+use super::{plan, systemd};
 
 /// The operation to run on each resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 
 use node::managers::STAND_INS;
 
-use super::agents::SEARCH_PATH;
+use super::run::SEARCH_PATH;
 
 /// With a later one, resource-agents 4.15 and 4.16 build a broken `crm_mon` call. `pgsqlms` needs more than 3.0.9.
 const FEATURE_SET: &str = "3.0.14";

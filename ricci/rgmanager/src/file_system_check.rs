@@ -9,7 +9,7 @@ use engine::Operation;
 use shared::agents::mapping;
 use shared::ids::ResourceName;
 
-use super::agents::{OCF_SUCCESS, RunResult, RunSpec};
+use super::run::{OCF_SUCCESS, RunResult, RunSpec};
 
 const SCRIPT: &str = include_str!("file_system_check.sh");
 const READ_TEST_DEPTH: u32 = 10;

@@ -5,7 +5,9 @@
 
 use std::net::IpAddr;
 use std::path::Path;
+use std::time::Duration;
 
+use node::corosync::query::{self, QueryError};
 use node::corosync::{NodeListEntry, RuntimeConf};
 use node::corosync_conf::is_host;
 use shared::conf::corosync::{DIGEST_KEY, MADE};
@@ -182,6 +184,14 @@ pub(super) fn replaced_key(node: &str, key: &Path, at: Time) -> Alarm {
         RESTART.to_owned(),
     );
     Alarm::new(AlarmKind::CorosyncDiffers, cause, remedy, at)
+}
+
+/// Timeout for each query.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(2);
+
+/// The ID of this node and the configuration of its corosync.
+pub(crate) async fn ask() -> Result<(NodeId, RuntimeConf), QueryError> {
+    Ok((query::local_node(DEADLINE).await?, RuntimeConf::query(DEADLINE).await?))
 }
 
 #[cfg(test)]

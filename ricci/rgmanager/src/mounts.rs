@@ -13,8 +13,8 @@ use node::process::{ProcessResult, Termination};
 use node::{folder_parts, mount_points, open_files};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::agents::{OCF_ERR_GENERIC, RunSpec, Runner};
 use super::cgroup::Cgroups;
+use super::run::{OCF_ERR_GENERIC, RunSpec, Runner};
 
 /// Between SIGTERM and SIGKILL. The agent alone waits for half of its timeout, and interactive shells ignore SIGTERM.
 const TERM_GRACE: Duration = Duration::from_secs(3);

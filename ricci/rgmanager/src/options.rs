@@ -7,10 +7,10 @@ use shared::conf::encoding::NotText;
 use shared::ids::NodeName;
 use shared::status::Alarm;
 
-use super::agents::SystemPaths;
 use super::cgroup::Cgroups;
 use super::fence::FenceAgents;
 use super::files::{FileError, Paths};
+use super::places::SystemPaths;
 use super::watchdog::WatchdogError;
 
 /// The options from `main`.

@@ -6,6 +6,8 @@ use node::secrets::Secrets;
 
 use crate::{leftover, systemd};
 
+/// Where agents keep small state files that must not survive a boot. The packaged agents expect it to exist.
+pub(crate) const AGENT_STATE: &str = "/run/resource-agents";
 /// Contains `resource.d` and `lib`.
 pub const OCF_ROOT: &str = "/usr/lib/ocf";
 

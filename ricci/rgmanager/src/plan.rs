@@ -8,7 +8,7 @@ use shared::agents::footprint::{FootprintItem, things};
 use shared::agents::mapping::{self, DEFAULT_TIMES, MappingError};
 use shared::conf::model::Resource;
 
-use super::agents::{RunResult, RunSpec, Runner};
+use super::run::{RunResult, RunSpec, Runner};
 use super::times::Times;
 use super::{crm_tools, file_system_check};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use super::agents::essentials;
+use super::run::essentials;
 use node::process::{self, Program};
 
 /// The recovery of the service waits meanwhile.

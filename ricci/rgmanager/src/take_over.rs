@@ -9,8 +9,8 @@ use shared::conf::model::Conf;
 use shared::ids::Time;
 use shared::sentence::Text;
 
+use super::identity;
 use super::options::Options;
-use super::{admission, identity};
 
 /// What the next daemon is to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,7 +66,7 @@ fn remove(path: &Path) {
 
 /// Why the running corosync cannot be used with this configuration; `None` if it can.
 pub async fn corosync_obstacle(node: &str, conf: &Conf, corosync_conf: &Path) -> Option<Text> {
-    let (local, running) = match admission::ask().await {
+    let (local, running) = match identity::ask().await {
         Ok(answer) => answer,
         Err(error) => return Some(shared::chain(&error).into()),
     };

@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::agents::SystemPaths;
+use super::places::SystemPaths;
 use node::process::{self, Program, Termination};
 
 /// Timeout for one agent to print its metadata. Agents recommend 5 seconds, but on a busy node an agent that needs
@@ -106,7 +106,7 @@ async fn ask_agent(places: &SystemPaths, runner: &Runner) -> Result<AgentTimes, 
     if !path.exists() {
         return Err("it is not installed on this node".into());
     }
-    let mut environment = super::agents::essentials();
+    let mut environment = super::run::essentials();
     environment.push(("OCF_ROOT".into(), places.ocf_root.to_string_lossy().into_owned()));
     let program = Program::new(path, &["meta-data"], environment, METADATA_DEADLINE);
     let ended = process::run(program, CancellationToken::new()).await;

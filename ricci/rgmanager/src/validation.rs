@@ -22,8 +22,8 @@ use tokio::sync::{OnceCell, Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::agents::essentials;
 use crate::masking::mask;
+use crate::run::essentials;
 use crate::{crm_tools, systemd, watchdog};
 use node::distribution;
 use node::guests::choose_definition;

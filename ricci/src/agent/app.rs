@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use shared::ids::BootId;
 use tokio::sync::{Mutex, Semaphore, watch};
+use tokio::time::Instant;
 
 use super::attempts::Attempts;
 use super::claims::Claims;
 use super::host::{Host, Versions};
-use super::legacy::Legacy;
+use super::last_operation::Operations;
 use super::log::{Log, OwnLines};
-use super::operations::Operations;
 use super::options::Options;
 use super::pam::{self, PasswordChecks};
 use super::pins::{PINS, PinError, Pins};
 use super::socket::Rgmanager;
 use super::tokens::Tokens;
-use super::usage::Meter;
+use management::wire::usage::Counters;
 use node::catalogue::Catalogue;
 use node::files::FileError;
 use node::secrets::Secrets;
@@ -46,7 +46,6 @@ pub(super) struct App {
     pub(super) versions: Versions,
     pub(super) log: Log,
     pub(super) secrets: Secrets,
-    pub(super) legacy: Legacy,
     pub(super) streams: Arc<Semaphore>,
     pub(super) fence_tests: Semaphore,
     pub(super) log_readers: Semaphore,
@@ -95,7 +94,6 @@ impl App {
             passwords: pam::checks(),
             rgmanager: Rgmanager::at(options.socket.clone()),
             log: Log::new(&host, own),
-            legacy: Legacy::new(&options.state_dir),
             secrets: Secrets::beside(&options.conf),
             host,
             operations: Operations::open(&options.state_dir)?,
@@ -131,3 +129,7 @@ pub(super) fn tokens(state_dir: &Path) -> Tokens {
 pub(super) fn hostname() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
+
+/// The previous reading.
+#[derive(Debug, Default)]
+pub(super) struct Meter(pub(super) Mutex<Option<(Instant, Counters)>>);

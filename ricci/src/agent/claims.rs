@@ -2,7 +2,7 @@
 //! A lease that is held is also shown to the cluster (`shared::task_marks`).
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use calls::claims::{Claim, Lease, LeaseAction, LeaseRequest, Leases};
@@ -11,7 +11,6 @@ use shared::attributes::AttributeChange;
 use shared::ids::Time;
 use shared::task_marks::{RENEW_MS, TaskMark};
 
-use super::app::App;
 use super::problem::ApiError;
 
 /// A task can take this long to undo its work after its last lease.
@@ -24,7 +23,7 @@ pub(super) struct Claims {
     /// By task: the last mark that this node has written, and when. `is_running` ends with the lease.
     marked: Mutex<BTreeMap<String, (TaskMark, Time)>>,
     /// Keeps the changes of marks in order.
-    publishing: tokio::sync::Mutex<()>,
+    pub(super) publishing: tokio::sync::Mutex<()>,
 }
 
 impl Default for Claims {
@@ -88,13 +87,4 @@ impl Claims {
         let ahead = self.leases.lock().unwrap_or_else(PoisonError::into_inner).handle(request, now_ms);
         ahead.ok_or_else(|| ApiError::refused("too many tasks are waiting; cancel some of them"))
     }
-}
-
-/// A lease neither needs nor waits for rgmanager, and the other nodes write the same marks.
-pub(super) fn publish(app: &Arc<App>, changes: Vec<AttributeChange>) {
-    let app = Arc::clone(app);
-    tokio::spawn(async move {
-        let _in_order = app.claims.publishing.lock().await;
-        drop(super::survival::set_attributes(&app, changes).await);
-    });
 }

@@ -18,10 +18,11 @@ use super::app::{self, App};
 use super::clock::now_ms;
 use super::conf::ConfHeader;
 use super::host::Daemon;
+use super::legacy::{self, Legacy};
 use super::log::OwnLines;
 use super::options::{Options, Switch};
 use super::tls::{self, Identity};
-use super::{balancer, conf, detach, legacy, server, tokens};
+use super::{balancer, conf, detach, server, tokens};
 
 /// Serves until SIGTERM or SIGINT.
 pub async fn serve(options: Options, own: OwnLines) -> anyhow::Result<()> {
@@ -37,8 +38,9 @@ pub async fn serve(options: Options, own: OwnLines) -> anyhow::Result<()> {
     if let Err(error) = app.operations.resume(&app).await {
         tracing::error!(?error, "cannot resume the operation that was in progress");
     }
+    let legacy = Legacy::new(&app.options.state_dir);
     if app.options.legacy_protocol == Switch::On {
-        legacy::resume(&app).await;
+        legacy::resume(&app, &legacy).await;
     }
     // Ends with the runtime.
     tokio::spawn(balancer::synchronize(Arc::clone(&app)));
@@ -48,7 +50,7 @@ pub async fn serve(options: Options, own: OwnLines) -> anyhow::Result<()> {
     tokio::spawn(super::root_login::follow(Arc::clone(&app)));
     let mut terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
-    let serving = server::serve(Arc::clone(&app), listener, tls, stopping);
+    let serving = server::serve(Arc::clone(&app), legacy, listener, tls, stopping);
     tokio::pin!(serving);
     tokio::select! {
         () = &mut serving => {}

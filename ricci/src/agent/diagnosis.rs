@@ -5,40 +5,22 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
-use commands::clustat::diagnosis::{NodePaths, gather, peers};
+use commands::clustat::diagnosis::{gather, peers};
 use management::judgement::diagnosis::facts::{PeerAnswer, PeerQuestion};
 use management::judgement::diagnosis::{Diagnosis, diagnose};
 use management::wire::api::ProblemCode;
-use node::files::off_loop;
-use node::fingerprint::Fingerprint;
-use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde::Deserialize;
 use shared::ids::ServiceName;
 
 use super::app::App;
-use super::host::Host;
-use super::peers::{Fallback, PeerCall};
+use super::peers::{Fallback, PeerCall, own_certificate, places};
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::tls::CERTIFICATE;
 
 #[derive(Debug, Deserialize)]
 pub(super) struct DiagnosisQuery {
     service: Option<String>,
-}
-
-pub(super) fn places(app: &App) -> NodePaths {
-    let options = &app.options;
-    NodePaths {
-        conf: options.conf.clone(),
-        corosync_dir: options.corosync_dir.clone(),
-        socket: options.socket.clone(),
-        state_dir: options.cluster_state_dir.clone(),
-        run_dir: options.run_dir.clone(),
-        systemd: matches!(app.host, Host::Systemd(_)),
-        port: options.listen.port(),
-    }
 }
 
 pub(super) async fn diagnosis(
@@ -61,10 +43,4 @@ pub(super) async fn peer_facts(
 ) -> Result<Json<PeerAnswer>, ApiError> {
     let is_node = Box::pin(async { call.require_node(Fallback::Address).await.is_ok() });
     Ok(Json(peers::answer(&places(&app), &own_certificate(&app).await?, &question, is_node).await))
-}
-
-pub(super) async fn own_certificate(app: &App) -> Result<Fingerprint, ApiError> {
-    let path = app.options.state_dir.join(CERTIFICATE);
-    let certificate = off_loop(move || CertificateDer::from_pem_file(path)).await;
-    Ok(Fingerprint::of(&certificate.map_err(|error| ApiError::internal(&error))?))
 }

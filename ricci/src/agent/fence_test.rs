@@ -20,9 +20,9 @@ use shared::sentence;
 use shared::socket::{FenceOperation, Reply, SocketRequest};
 
 use super::app::App;
+use super::caller::Manager;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::Manager;
 use super::socket::unexpected;
 use node::catalogue::mask;
 use node::files::off_loop;

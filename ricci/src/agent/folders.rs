@@ -20,11 +20,11 @@ use shared::sentence;
 use shared::sentence::Sentence;
 
 use super::app::App;
+use super::caller::Manager;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::Manager;
-use super::servers::disk::{self, WORK};
 use super::servers::system::{self, run};
+use super::storage::work_mount::{self, WORK};
 use super::storage::{self, folder_data, folder_space};
 use crate::tree_copy::{self, Pass};
 
@@ -123,7 +123,7 @@ async fn perform(app: &App, step: FolderStep) -> Result<Sentence, ApiError> {
             let secret = app.secrets.read(&secret_name(&definition.resource))?;
             let text = folders::render(&definition, &mountpoint, &secret);
             let text = text.ok_or_else(|| ApiError::bad_request("invalid name of a resource, host or disk"))?;
-            disk::create_directory(Path::new(&mountpoint)).await?;
+            work_mount::create_directory(Path::new(&mountpoint)).await?;
             folder_space::create(&definition, &text, &space, size_mb).await
         }
         FolderStep::PrepareFill { name } => Box::pin(fill(app, &name, Pass::First)).await,
@@ -182,7 +182,7 @@ pub(super) async fn copy_in(name: &str, pass: Pass) -> Result<Sentence, ApiError
         }
         Ok(())
     };
-    disk::while_at_work(&device, Box::pin(work)).await?;
+    work_mount::while_at_work(&device, Box::pin(work)).await?;
     let root = mountpoint.clone();
     let programs = off_loop(move || node::open_files::working_in(Path::new(&root))).await.join(", ");
     if pass == Pass::First || programs.is_empty() {
@@ -229,7 +229,7 @@ async fn resize(name: &str) -> Result<Sentence, ApiError> {
     let bytes = if system::output("drbdadm", &["role", name]).await?.starts_with("Primary") {
         grow.await?
     } else {
-        let mounted = Box::pin(disk::while_at_work(&device, Box::pin(grow)));
+        let mounted = Box::pin(work_mount::while_at_work(&device, Box::pin(grow)));
         storage::while_primary(name, Box::pin(folder_data::keep_receipt(&device, mounted))).await?
     };
     // ext4 leaves out a last block group that is too small.
@@ -322,7 +322,7 @@ async fn unpack(name: &str, in_place: bool) -> Result<Sentence, ApiError> {
             }
             Ok((contents, copies))
         };
-        let (contents, copies) = disk::while_at_work(&device, Box::pin(copy)).await?;
+        let (contents, copies) = work_mount::while_at_work(&device, Box::pin(copy)).await?;
         // The kernel does not count a second mount beside ours.
         let users = storage::users(&[device.clone().into()]).await.join(", ");
         if !users.is_empty() {

@@ -31,15 +31,15 @@ use shared::status::{Answer, ClusterStatus, Outcome, Request, StreamItem, Stream
 use shared::why::{Assumption, Explanation, Prediction};
 
 use super::app::App;
+use super::caller::{Caller, Manager};
 use super::clock::now_ms;
 use super::host::Daemon;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::{Caller, Manager};
 use super::socket::{SocketError, StatusWatch, unexpected};
 use super::{
-    balancer, conf, corosync_key, fence_key, fence_test, health, heartbeat, metrics, openapi, other_cluster, pairing,
-    secrets, storage,
+    balancer, conf, corosync_key, fence_key, fence_test, health, heartbeat, leave, metrics, openapi, other_cluster,
+    pairing, secrets, storage,
 };
 use rgmanager::files::PAUSES;
 use rgmanager::pauses;
@@ -69,7 +69,7 @@ pub(super) async fn alive() -> Json<RicciInfo> {
 pub(super) async fn claim(State(app): AppState, JsonBody(request): JsonBody<LeaseRequest>) -> JsonResult<Vec<Lease>> {
     let ahead = app.claims.handle(&request)?;
     if ahead.is_empty() || request.action == calls::claims::LeaseAction::End {
-        super::claims::publish(&app, app.claims.marks(&request, shared::ids::Time(now_ms())));
+        super::task_marks::publish(&app, app.claims.marks(&request, shared::ids::Time(now_ms())));
     }
     Ok(Json(ahead))
 }
@@ -372,7 +372,7 @@ pub(super) async fn leave_cluster(
     State(app): AppState,
     Extension(manager): Extension<Manager>,
 ) -> Result<StatusCode, ApiError> {
-    conf::leave(&app, &manager.to_string()).await?;
+    leave::leave(&app, &manager.to_string()).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -2,69 +2,27 @@
 //! runs in one task, and resumes if ricci was killed. The node report shows the result. Only one runs at a time; a
 //! reboot cancels any other.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use management::wire::api::{HostOperation, HostOperationKind};
-use serde::{Deserialize, Serialize};
-use shared::ids::BootId;
-use tokio::sync::Mutex;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use super::app::App;
 use super::clock::now_ms;
 use super::conf;
 use super::host::{Daemon, Host};
+use super::last_operation::{OperationRecord, Operations, State, name};
 use super::problem::ApiError;
-use node::files::{self, FileError};
+use super::socket::LISTEN_POLL;
+use node::files;
 
 /// Time to send the response before rebooting.
 const REBOOT_PAUSE: Duration = Duration::from_millis(500);
 /// rgmanager listens as soon as it has read its configuration.
 const LISTEN_WAIT: Duration = Duration::from_secs(30);
-/// Polling interval: rgmanager does not signal when it is listening.
-pub(super) const LISTEN_POLL: Duration = Duration::from_millis(50);
-
-/// One operation as stored on disk.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct OperationRecord {
-    operation: HostOperation,
-    /// Also change whether the cluster starts at boot.
-    at_boot: bool,
-    boot_id: BootId,
-}
-
-/// The current or most recent operation.
-#[derive(Debug)]
-pub(super) struct Operations {
-    path: PathBuf,
-    boot_id_path: PathBuf,
-    state: Mutex<State>,
-}
-
-#[derive(Debug)]
-struct State {
-    last: Option<OperationRecord>,
-    task: Option<JoinHandle<()>>,
-}
 
 impl Operations {
-    /// Loads the operation that was running when ricci exited. A corrupt record is dropped, since it holds only the
-    /// last request.
-    pub(super) fn open(state_dir: &std::path::Path) -> Result<Self, FileError> {
-        let path = state_dir.join("operation.json");
-        let last = files::read(&path)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-        let boot_id_path = state_dir.join("boot_id");
-        Ok(Self { path, boot_id_path, state: Mutex::new(State { last, task: None }) })
-    }
-
-    /// The last operation, for the node report.
-    pub(super) async fn last(&self) -> Option<HostOperation> {
-        self.state.lock().await.last.as_ref().map(|record| record.operation.clone())
-    }
-
     /// Accepts an operation. Repeating the running operation succeeds and changes nothing.
     pub(super) async fn begin(
         &self,
@@ -133,49 +91,6 @@ impl Operations {
             let outcome = carry_out(&app, &record).await;
             app.operations.end(record, outcome).await;
         }));
-    }
-
-    async fn end(&self, mut record: OperationRecord, outcome: Result<(), String>) {
-        match &outcome {
-            Ok(()) => tracing::info!("{} of this node finished", name(record.operation.kind)),
-            Err(why) => tracing::error!(error = why, "{} of this node failed", name(record.operation.kind)),
-        }
-        // A reboot is complete once the node has booted again.
-        if record.operation.kind == HostOperationKind::Reboot && outcome.is_ok() {
-            return;
-        }
-        record.operation.ended_ms = Some(now_ms());
-        record.operation.failure = outcome.err();
-        let mut state = self.state.lock().await;
-        if let Err(error) = self.store(&record).await {
-            tracing::error!(error = %shared::chain(&error), "cannot save the result; the operation will be repeated \
-                after a restart");
-        }
-        state.last = Some(record);
-    }
-
-    async fn store(&self, record: &OperationRecord) -> Result<(), FileError> {
-        let bytes = serde_json::to_vec_pretty(record).map_err(|error| FileError {
-            doing: "encode",
-            path: self.path.clone(),
-            source: error.into(),
-        })?;
-        let path = self.path.clone();
-        files::off_loop(move || files::write_atomic(&path, &bytes, 0o600)).await
-    }
-}
-
-impl State {
-    fn running(&self) -> Option<&OperationRecord> {
-        self.last.as_ref().filter(|record| record.operation.ended_ms.is_none())
-    }
-}
-
-fn name(kind: HostOperationKind) -> &'static str {
-    match kind {
-        HostOperationKind::Start => "start of the cluster",
-        HostOperationKind::Stop => "stop of the cluster",
-        HostOperationKind::Reboot => "reboot",
     }
 }
 

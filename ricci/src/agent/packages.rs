@@ -16,13 +16,13 @@ use management::wire::packages::{NodePackages, PackageUpdate, PackageUpdateState
 use shared::sentence;
 
 use super::app::App;
+use super::caller::Manager;
 use super::detach::{self, Start};
 use super::host::Host;
 use super::log::last_lines;
 use super::options::{Options, Switch};
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::Manager;
 use super::socket::Rgmanager;
 use node::files::{self, FileError};
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Extension, FromRequestParts, State};
 use axum::http::request::Parts;
-use commands::clustat::diagnosis::corosync_nodes;
+use commands::clustat::diagnosis::{NodePaths, corosync_nodes};
 use commands::peer_client::{NONCE_HEADER, PeerClient, address_of, admit, body};
 use commands::root_ticket::{self, TicketPurpose};
 use futures_util::StreamExt as _;
@@ -22,13 +22,15 @@ use management::wire::managers::{KeyProof, RootQuestion};
 use node::files::off_loop;
 use node::fingerprint::Fingerprint;
 use reqwest::StatusCode;
+use rustls::pki_types::CertificateDer;
 use shared::ids::NodeName;
 
 use super::app::App;
-use super::diagnosis::{own_certificate, places};
+use super::caller::Caller;
+use super::host::Host;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::Caller;
+use super::tls::CERTIFICATE;
 
 const ANSWER_WAIT: Duration = Duration::from_secs(10);
 const ANSWER_BYTES_MAX: usize = 4096;
@@ -221,4 +223,23 @@ pub(super) async fn configured_nodes(app: &App) -> Option<Vec<NodeName>> {
     let path = app.options.conf.clone();
     let conf = off_loop(move || shared::conf::load_view(&commands::conf_file::read(&path).ok()?)).await?;
     Some(conf.nodes.into_iter().map(|node| node.name).collect())
+}
+
+pub(super) fn places(app: &App) -> NodePaths {
+    let options = &app.options;
+    NodePaths {
+        conf: options.conf.clone(),
+        corosync_dir: options.corosync_dir.clone(),
+        socket: options.socket.clone(),
+        state_dir: options.cluster_state_dir.clone(),
+        run_dir: options.run_dir.clone(),
+        systemd: matches!(app.host, Host::Systemd(_)),
+        port: options.listen.port(),
+    }
+}
+
+pub(super) async fn own_certificate(app: &App) -> Result<Fingerprint, ApiError> {
+    let path = app.options.state_dir.join(CERTIFICATE);
+    let certificate = off_loop(move || CertificateDer::from_pem_file(path)).await;
+    Ok(Fingerprint::of(&certificate.map_err(|error| ApiError::internal(&error))?))
 }

@@ -22,10 +22,10 @@ use shared::socket::{Reply, SocketRequest};
 use shared::status::ClusterStatus;
 
 use super::app::App;
+use super::caller::Manager;
 use super::host::{Daemon, HostError};
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::Manager;
 use super::socket::SocketError;
 use super::{conf, corosync_key, other_cluster};
 

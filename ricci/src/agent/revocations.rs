@@ -18,11 +18,11 @@ use shared::socket::{Reply, SocketRequest};
 use tokio::sync::Mutex;
 
 use super::app::App;
+use super::caller::Manager;
 use super::clock::now_ms;
 use super::pins::{PINS, REVOKED};
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::Manager;
 use super::survival::set_attributes;
 
 const PREFIX: &str = "#revoked:";

@@ -14,10 +14,10 @@ use management::wire::managers::{KeyProof, RootLogin, RootQuestion};
 use node::fingerprint::Fingerprint;
 
 use super::app::App;
+use super::caller::Caller;
 use super::peers::{self, Confirmation, TicketQuery, check_proof, configured_nodes};
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::Caller;
 
 const EVERY: Duration = Duration::from_secs(2);
 

@@ -1,9 +1,7 @@
 //! The table of routes, each a call with its access rule, body limit and summary. The router,
 //! the guard and the OpenAPI document are generated from it.
 
-use std::fmt;
-use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -17,41 +15,17 @@ use calls::{Call, Verb};
 use management::wire::api::schemas::BodyType;
 use management::wire::api::{ProblemCode, path};
 use schemars::JsonSchema;
-use shared::ids::NodeName;
 use tokio::time::timeout;
 
 use super::app::App;
-use super::metrics;
-use super::pins::Pin;
+use super::caller::{Caller, Manager};
 use super::problem::ApiError;
 use super::request_body::{BodyMax, check_length};
 use super::survival::{accept_risk, fail_service, repeat_checks, survival};
 use super::{
-    applications, diagnosis, fence_test, folders, handlers, packages, peers, repair, root_login, servers,
+    applications, diagnosis, fence_test, folders, handlers, metrics, packages, peers, repair, root_login, servers,
     service_files, support, take_over, tasks, usage, witness,
 };
-use node::fingerprint::Fingerprint;
-
-/// The client; the server adds it to every request.
-#[derive(Debug, Clone)]
-pub(super) struct Caller {
-    pub(super) address: SocketAddr,
-    pub(super) certificate: Option<Fingerprint>,
-    /// It is admitted as a node for a long transfer, so its connection may last like a paired one.
-    pub(super) is_peer: Arc<OnceLock<()>>,
-    /// The node that has confirmed a call on this connection.
-    pub(super) node: Arc<OnceLock<NodeName>>,
-}
-
-/// A paired caller; put into requests for pinned paths by the guard.
-#[derive(Debug, Clone)]
-pub(super) struct Manager(pub(super) Pin);
-
-impl fmt::Display for Manager {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.0.label, self.0.fingerprint.short())
-    }
-}
 
 /// Who may call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

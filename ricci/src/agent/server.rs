@@ -20,9 +20,10 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use super::app::App;
-use super::legacy;
+use super::caller::Caller;
+use super::legacy::{self, Legacy};
 use super::options::Switch;
-use super::routes::{Caller, router};
+use super::routes::router;
 use super::stall::{StallGuard, WRITE_STALL};
 use node::fingerprint::Fingerprint;
 
@@ -76,6 +77,7 @@ fn bind_exactly(address: SocketAddr) -> io::Result<TcpListener> {
 /// State shared by all connections.
 struct ListenerState {
     app: Arc<App>,
+    legacy: Legacy,
     router: Router,
     acceptor: TlsAcceptor,
     strangers: Arc<Semaphore>,
@@ -92,6 +94,7 @@ impl ListenerState {
 /// Serves until `stopping` becomes true, then lets running requests finish.
 pub(super) async fn serve(
     app: Arc<App>,
+    legacy: Legacy,
     listener: TcpListener,
     tls: Arc<ServerConfig>,
     mut stopping: watch::Receiver<bool>,
@@ -99,6 +102,7 @@ pub(super) async fn serve(
     let doors = Arc::new(ListenerState {
         router: router(&app),
         app,
+        legacy,
         acceptor: TlsAcceptor::from(tls),
         strangers: Arc::new(Semaphore::new(STRANGERS_MAX)),
         paired: Arc::new(Semaphore::new(PAIRED_MAX)),
@@ -210,7 +214,7 @@ async fn answer(
 ) -> io::Result<()> {
     let session = tls.get_ref().1;
     if doors.app.options.legacy_protocol == Switch::On && session.alpn_protocol().is_none() {
-        return legacy::converse(&doors.app, tls, address, certificate).await;
+        return legacy::converse(&doors.app, &doors.legacy, tls, address, certificate).await;
     }
     let http2 = session.alpn_protocol() == Some(b"h2");
     let caller = Caller { address, certificate: certificate.clone(), is_peer: Arc::default(), node: Arc::default() };

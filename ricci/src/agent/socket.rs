@@ -13,6 +13,9 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 use tokio_util::codec::{FramedRead, LinesCodec, LinesCodecError};
 
+/// Polling interval: rgmanager does not signal when it is listening.
+pub(super) const LISTEN_POLL: Duration = Duration::from_millis(50);
+
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SocketError {

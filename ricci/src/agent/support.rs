@@ -12,8 +12,7 @@ use management::wire::logs::{LogQuery, NodeLog};
 use node::files::off_loop;
 
 use super::app::App;
-use super::diagnosis::places;
-use super::peers::{Fallback, PeerCall, check_proof};
+use super::peers::{Fallback, PeerCall, check_proof, places};
 use super::problem::ApiError;
 use super::request_body::JsonBody;
 

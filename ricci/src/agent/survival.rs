@@ -15,10 +15,10 @@ use shared::status::Answer;
 use shared::survival::{Survival, SurvivalQuery};
 
 use super::app::App;
+use super::caller::Manager;
 use super::conf;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::Manager;
 use super::socket::{SocketError, unexpected};
 
 /// Longer than rgmanager's own limit.

@@ -80,7 +80,7 @@ pub(super) async fn keep(
     }
     let (_one_at_a_time, folder) = (app.keeping_task.lock().await, folder(&app));
     let kept = files::off_loop(move || store(&folder, TaskCopy { received: Time(now_ms()), ..copy })).await?;
-    super::claims::publish(&app, Vec::from_iter(app.claims.mark_of_stopped(&kept)));
+    super::task_marks::publish(&app, Vec::from_iter(app.claims.mark_of_stopped(&kept)));
     Ok(Json(kept))
 }
 

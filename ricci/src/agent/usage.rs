@@ -10,7 +10,6 @@ use axum::extract::State;
 use management::wire::usage::{self, Counters, LinkLatency, NodeUsage, Tables};
 use node::corosync::query;
 use node::files::off_loop;
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::app::App;
@@ -22,10 +21,6 @@ const WINDOW_MIN: Duration = Duration::from_millis(500);
 /// An older reading would not describe the present.
 const WINDOW_MAX: Duration = Duration::from_secs(60);
 const LINKS_WAIT: Duration = Duration::from_secs(2);
-
-/// The previous reading.
-#[derive(Debug, Default)]
-pub(super) struct Meter(Mutex<Option<(Instant, Counters)>>);
 
 pub(super) async fn usage(State(app): State<Arc<App>>) -> Json<NodeUsage> {
     let (usage, links) = tokio::join!(measure(&app), links(&app));

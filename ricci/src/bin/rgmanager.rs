@@ -8,11 +8,11 @@ use std::time::Duration;
 use clap::Parser;
 use engine::ExitReason;
 use node::secrets::Secrets;
-use rgmanager::agents::SystemPaths;
 use rgmanager::cgroup::Cgroups;
 use rgmanager::fence::FenceAgents;
 use rgmanager::files::Paths;
 use rgmanager::log;
+use rgmanager::places::SystemPaths;
 use rgmanager::start::{self, DaemonExit, Options, StartError};
 
 /// The loop runs on the main thread; these do the reading, writing and waiting beside it.

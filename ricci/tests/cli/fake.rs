@@ -18,7 +18,7 @@ use shared::status::{
 use shared::text::ServiceState;
 
 /// The environment in which no result depends on the speed of the machine.
-pub(crate) const PATIENT: [(&str, &str); 1] = [(commands::client::TIMEOUT_VARIABLE, "120")];
+pub(crate) const PATIENT: [(&str, &str); 1] = [(commands::time_limit::TIMEOUT_VARIABLE, "120")];
 
 /// How the fake handles a request.
 pub(crate) enum FakeResponse {

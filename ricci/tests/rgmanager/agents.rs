@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 
 use engine::{Operation, RunId};
 use node::secrets::Secrets;
-use rgmanager::agents::{RunResult, RunSpec, Runner, Runs, SystemPaths};
+use rgmanager::agents::Runs;
 use rgmanager::cgroup::Cgroups;
+use rgmanager::places::SystemPaths;
+use rgmanager::run::{RunResult, RunSpec, Runner};
 use shared::ids::{ResourceName, ServiceName};
 use tokio::sync::mpsc;
 

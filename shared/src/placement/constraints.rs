@@ -1,27 +1,14 @@
 //! Applies the placement rules of cluster.conf (`conf::placement`) to one service and one node: which of them exclude
 //! the node, and how the others rate it. `rules::veto` includes these rules.
 
-use super::rules::{Usage, fixed_veto};
+use super::rules::fixed_veto;
+use super::usage::{Position, Usage};
 use crate::conf::model::{Conf, Service};
 use crate::conf::placement::{CONDITIONS_MAX, Condition, Dimension};
 use crate::ids::{NodeId, NodeName, ServiceName};
 use crate::sentence;
 use crate::sentence::Sentence;
 use crate::why::{RuleKind, Test, TestOutcome};
-
-/// Where a service is, for the other services of its `<together>`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Position {
-    Nowhere,
-    /// It runs on the node, and could move.
-    Movable(NodeId),
-    /// It is on the node and cannot move now: it is starting, frozen or failed.
-    Fixed(NodeId),
-    /// It is about to leave its node, and has no next one yet.
-    Leaving,
-    /// It is on its way to the node.
-    Heading(NodeId),
-}
 
 /// The placement rule that excludes a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

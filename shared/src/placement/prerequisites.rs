@@ -1,7 +1,7 @@
 //! Excludes a node that has said that it lacks the data or the images of a service. A node that says nothing is not
 //! excluded, and the agents still refuse a start on older data. `rules::veto` includes this rule.
 
-use super::rules::Usage;
+use super::usage::Usage;
 use crate::conf::model::Service;
 use crate::conf::prerequisite::Prerequisite;
 use crate::ids::{NodeId, NodeName};

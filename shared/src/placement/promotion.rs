@@ -1,7 +1,7 @@
 //! Which copies of a `<replicated>` can be promoted. Only its agent knows the data, and it answers with a score for
 //! each node. `rules::veto` includes this rule.
 
-use super::rules::Usage;
+use super::usage::Usage;
 use crate::attributes::{ban_name, parse_score, score_name};
 use crate::conf::model::Service;
 use crate::ids::{NodeId, NodeName};

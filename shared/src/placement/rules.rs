@@ -4,48 +4,17 @@
 //! A new rule is a function in `RULES`, a variant of `Veto`, and its attribute in `requirements`. The rules that an
 //! administrator writes, such as `<apart>`, are in `constraints`.
 
-use super::constraints::{Breach, Position, breaches};
-use super::is_allowed;
-use super::prerequisites;
+use super::constraints::{Breach, breaches};
 use super::promotion::{self, PromotionObstacle};
+use super::usage::Usage;
+use super::{is_allowed, prerequisites};
 use crate::agents::footprint::ServiceConflict;
 use crate::conf::model::{Conf, Service};
-use crate::conf::placement::Dimension;
 use crate::conf::prerequisite::Prerequisite;
-use crate::feature::{Feature, Requirement};
 use crate::ids::{NodeId, NodeName, ServiceName};
 use crate::sentence;
 use crate::sentence::Sentence;
 use crate::why::Test;
-
-/// What runs on the nodes. The engine reads it from the shared state, luci from the status.
-pub trait Usage {
-    fn is_in_standby(&self, node: NodeId) -> bool;
-    /// Whether the node owns the service, or is about to.
-    fn runs(&self, node: NodeId, service: &ServiceName) -> bool;
-    /// The number of other services on the node.
-    fn count_others(&self, node: NodeId, service: &ServiceName) -> usize;
-    /// Whether a copy of the service runs on the node, and will keep running.
-    fn has_copy(&self, node: NodeId, service: &ServiceName) -> bool;
-    /// Whether the node's copy of the service's database is the primary, or can become it without a loss.
-    fn has_data(&self, node: NodeId, service: &ServiceName) -> bool;
-    fn position(&self, service: &ServiceName) -> Position;
-    /// Whether the copies of the service's `<replicated>` resources run on the node.
-    fn has_replica(&self, node: NodeId, service: &ServiceName) -> bool;
-    /// An attribute that an agent has set.
-    fn attribute(&self, node: NodeId, name: &str) -> Option<&str>;
-
-    /// Whether the service runs on the node, or is on its way there.
-    fn occupies(&self, node: NodeId, service: &ServiceName) -> bool {
-        self.runs(node, service) || self.position(service) == Position::Heading(node)
-    }
-
-    /// What the services that occupy the node need.
-    fn used(&self, conf: &Conf, node: NodeId, dimension: Dimension) -> u64 {
-        let there = conf.sized_services().filter(|service| self.occupies(node, &service.name));
-        there.filter_map(|service| service.rules.demand.of(dimension)).sum()
-    }
-}
 
 /// Why a node cannot run a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,12 +82,6 @@ pub fn veto<'a>(conf: &'a Conf, service: &'a Service, node: NodeId, usage: &dyn 
         let written = conf.has_rules(&service.name).then(|| breaches(conf, service, node, usage))?;
         written.first().copied().map(Veto::Rule)
     })
-}
-
-/// The rules of a service that older members lack.
-pub(crate) fn requirements(service: &Service) -> impl Iterator<Item = Requirement> {
-    let rules = [(!service.needs.is_empty(), "needs", Feature::Copies)];
-    rules.into_iter().filter(|(is_used, ..)| *is_used).map(|(_, attribute, feature)| Requirement { attribute, feature })
 }
 
 fn standby<'a>(it: &Candidate<'a, '_>) -> Option<Veto<'a>> {

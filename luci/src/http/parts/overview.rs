@@ -8,9 +8,9 @@ use views::events::EventsPanel;
 use views::head::HeadPanel;
 use views::incidents::IncidentsPanel;
 use views::matrix::History;
+use views::problem_panel::TroublePanel;
 use views::requests::RequestsPanel;
 use views::tiles::{Sources, Tiles, TilesPanel, has_forecast};
-use views::trouble::TroublePanel;
 
 use crate::http::pages::at;
 

@@ -16,8 +16,8 @@ use shared::ids::ServiceName;
 use super::cluster::Nodes;
 use super::fault::CcsError;
 use super::options::{Options, take};
-use super::remote::NodeConnection;
-use super::run::{block_on, outside_directory, start};
+use super::remote::{NodeConnection, block_on};
+use super::run::{outside_directory, start};
 use super::wording;
 use crate::console::print;
 
@@ -121,7 +121,7 @@ pub(super) fn add(options: &Options, host: NodeConnection, words: &[String]) -> 
         ])?;
     }
     let (review, plan) = block_on(AddApplication::plan(&nodes, &entries))?;
-    plan.iter().try_for_each(|plan| super::plans::refuse_used_addresses(options, &nodes, |text| plan.edits(text)))?;
+    plan.iter().try_for_each(|plan| super::run::refuse_used_addresses(options, &nodes, |text| plan.edits(text)))?;
     let done = carry_out(options, &nodes, (review, plan))?;
     let ccs = nodes.host.ccs();
     Ok(if options.dry_run { done } else { format!("{done}To try it on each node, run: {ccs} --rehearse {name}\n") })

@@ -17,9 +17,9 @@ use super::cluster::Nodes;
 use super::fault::CcsError;
 use super::json;
 use super::options::{Options, take};
-use super::plans::announce;
-use super::remote::{NodeConnection, ask_password};
-use super::run::{block_on, start};
+use super::remote::{NodeConnection, ask_password, block_on};
+use super::run::start;
+use super::wording::announce;
 use crate::clock;
 use crate::console::print;
 

@@ -10,7 +10,8 @@ use super::definition::find;
 use super::help;
 use super::home::StateFolder;
 use super::keys::keys_of;
-use super::options::{Options, read};
+use super::options::Options;
+use super::parse::read;
 use crate::definition::{ClusterNameKind, Keys, OptionDefinition};
 use crate::live;
 

@@ -14,8 +14,7 @@ use super::cluster::Nodes;
 use super::fault::CcsError;
 use super::json;
 use super::options::{Options, attributes, take};
-use super::remote::{NodeConnection, QUICK};
-use super::run::block_on;
+use super::remote::{NodeConnection, QUICK, block_on};
 use super::target::{FetchedConf, Target, WriteOptions};
 use crate::rgmanager_status;
 

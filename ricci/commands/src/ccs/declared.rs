@@ -3,13 +3,14 @@
 use std::path::PathBuf;
 
 use shared::conf::secret::MASK;
-use shared::conf::{Document, Edit, apply, data_id, declared, diff, load_view, sealed};
+use shared::conf::{Document, Edit, apply, data_id, declared, sealed};
 use shared::ids::ConfVersion;
 
 use super::edit;
 use super::fault::{CcsError, warn};
 use super::options::Options;
 use super::target::{Target, WriteOptions, refuse_new_errors};
+use super::wording::in_words;
 
 /// Scripts compare the output with this.
 const NO_CHANGE: &str = "No change.\n";
@@ -73,12 +74,6 @@ fn change(
     } else {
         format!("{}Saved version {version}.\n", in_words(&source.text, &text))
     })
-}
-
-/// One line for each change.
-pub(super) fn in_words(before: &str, after: &str) -> String {
-    let changes = load_view(before).zip(load_view(after)).map(|(before, after)| diff::diff(&before, &after));
-    super::wording::changes(&Vec::from_iter(changes.into_iter().flatten().map(|change| change.to_string().into())))
 }
 
 /// A password that was moved out of cluster.conf stays there, if the file has the same one.

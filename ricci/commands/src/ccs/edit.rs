@@ -11,7 +11,7 @@ use shared::conf::{Document, Edit, ElementId, apply, new_document};
 use shared::ids::{ConfVersion, DomainName, NodeId, NodeName, ServiceName};
 
 use super::fault::CcsError;
-use super::options::{Options, attributes};
+use super::options::{Options, pairs};
 use super::section;
 
 /// A changed configuration.
@@ -122,11 +122,6 @@ fn one(command: &str, words: &[String], options: &Options, edited: &mut EditedCo
 
 fn kind_of(command: &str) -> &'static str {
     if command.ends_with("vm") { "vm" } else { "service" }
-}
-
-/// Parses arguments as attributes.
-pub(super) fn pairs(words: &[&str]) -> Result<Vec<(String, String)>, CcsError> {
-    attributes(&words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>())
 }
 
 fn map(words: &[&str]) -> Result<Attributes, CcsError> {

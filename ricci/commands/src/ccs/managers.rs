@@ -6,8 +6,7 @@ use super::cluster::Nodes;
 use super::fault::{CcsError, warn};
 use super::json;
 use super::options::Options;
-use super::remote::NodeConnection;
-use super::run::block_on;
+use super::remote::{NodeConnection, block_on};
 use crate::clock::Zone;
 
 pub(super) fn list(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {

@@ -6,8 +6,8 @@ use procedures::{Cluster as _, check_edits};
 use super::cluster::Nodes;
 use super::fault::CcsError;
 use super::options::{Options, take};
-use super::remote::NodeConnection;
-use super::run::{block_on, start};
+use super::remote::{NodeConnection, block_on};
+use super::run::start;
 
 pub(super) fn run(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let nodes = Nodes::of_host(options, host)?.without_draft()?;

@@ -7,8 +7,8 @@ use shared::conf::placement::{Condition, Dimension, PlacementRule, Size, read_na
 use shared::conf::{Document, Edit, apply, view};
 use shared::ids::ServiceName;
 
-use super::edit::pairs;
 use super::fault::CcsError;
+use super::options::pairs;
 
 const RULES: &str = "a rule is: apart SERVICE SERVICE... [always], together SERVICE SERVICE..., or require|prefer \
     SERVICE attribute=NAME equals=VALUE|at_least=NUMBER";

@@ -1,7 +1,6 @@
 //! The commands of `ccs` that run a procedure: each turns its words into a plan, and `run` does the rest.
 
 use management::setup::databases::NewDatabase;
-use management::setup::review::Review;
 use procedures::copy::AddCopy;
 use procedures::database::AddDatabase;
 use procedures::drill::{self, Drill, DrillReport, DrillTarget};
@@ -13,17 +12,16 @@ use procedures::rolling_restart::RollingRestart;
 use procedures::template::{self, ServiceFromTemplate, ServiceTemplate};
 use procedures::{Cluster as _, Plan};
 use serde_json::Value;
-use shared::conf::Document;
-use shared::conf::edit::{Edit, apply_all};
 use shared::ids::{NodeName, ServiceName};
 
 use super::cluster::Nodes;
 use super::fault::{CcsError, warn};
 use super::options::{Options, attributes, take};
-use super::remote::NodeConnection;
-use super::run::{admit, block_on, predict, retry, start, warn_of_trials};
-use super::target::{Target, host_conf, refuse_errors};
-use super::{applications, backups, storage, take_over, tasks, witness, wording};
+use super::remote::{NodeConnection, block_on};
+use super::run::{admit, predict, refuse_used_addresses, retry, start, warn_of_trials};
+use super::target::host_conf;
+use super::wording::{self, announce};
+use super::{applications, backups, storage, take_over, tasks, witness};
 use crate::console::print;
 
 /// Returns the last lines of the output.
@@ -112,35 +110,6 @@ fn destroy(options: &Options, host: NodeConnection, words: &[String]) -> Result<
     }
     let nodes = Nodes::of_text(options, host, &conf.text)?;
     start(options, &nodes, DestroyCluster { name: own, nodes: nodes.names() }, None)
-}
-
-/// Prints the warnings and the changes; fails with the errors.
-pub(super) fn announce(review: &Review) -> Result<(), CcsError> {
-    let findings = review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy));
-    wording::findings(findings).map_err(|fault| match review.other_data.as_slice() {
-        [] => fault,
-        nodes => {
-            let names = nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(",");
-            CcsError::new(format!("{}\nThe option is: replace={names}", fault.text))
-        }
-    })?;
-    print(&wording::changes(&review.changes));
-    Ok(())
-}
-
-/// The cluster would refuse them only when the service is saved, after the nodes were prepared. Its other findings can
-/// be about what does not exist yet.
-pub(super) fn refuse_used_addresses(
-    options: &Options,
-    nodes: &Nodes,
-    edits: impl FnOnce(&str) -> procedures::Result<Vec<Edit>>,
-) -> Result<(), CcsError> {
-    let text = block_on(nodes.conf())?;
-    let mut document = Document::parse(&text).0;
-    apply_all(&mut document, &edits(&text)?).map_err(|(_, error)| error)?;
-    let mut findings = Target::Host(nodes.host.clone()).objections(&document.print(), options.despite_agents)?;
-    findings.retain(|finding| ["address-in-use", "address-taken"].contains(&finding.rule.as_str()));
-    refuse_errors(&findings)
 }
 
 fn add_database(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {

@@ -353,6 +353,11 @@ fn pool(identity: &Identity, trust: Trust) -> Result<Pool, CcsError> {
     Pool::new(config, TIMEOUTS).map_err(|error| failed(&error))
 }
 
+/// Waits for a review.
+pub(super) fn block_on<T>(work: impl Future<Output = procedures::Result<T>>) -> Result<T, CcsError> {
+    Ok(runtime()?.block_on(Box::pin(work))?)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,21 +5,18 @@ use std::os::unix::fs::MetadataExt as _;
 use calls::tasks::{Progress, TaskCopy};
 use procedures::drill::{DrillRecord, DrillResult};
 use procedures::{Cluster, NoteKey, Plan, RunOutcome, SavedTask, Task as _};
-use shared::conf::load_view;
+use shared::conf::edit::{Edit, apply_all};
+use shared::conf::{Document, load_view};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::cluster::Nodes;
 use super::fault::CcsError;
 use super::journal::{Journal, TaskFile};
 use super::options::Options;
-use super::remote::{NodeConnection, ask_password, runtime};
+use super::remote::{NodeConnection, ask_password, block_on, runtime};
+use super::target::{Target, refuse_errors};
 use super::tasks::{self, UnfinishedTask};
 use super::{progress, wording};
-
-/// Waits for a review.
-pub(super) fn block_on<T>(work: impl Future<Output = procedures::Result<T>>) -> Result<T, CcsError> {
-    Ok(runtime()?.block_on(Box::pin(work))?)
-}
 
 /// Fails if the procedure cannot begin now, unless it will wait in line; returns whether it will.
 pub(super) fn admit(nodes: &Nodes, plan: &Plan) -> Result<bool, CcsError> {
@@ -243,4 +240,19 @@ fn closing(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, 
         }
         _ => String::new(),
     })
+}
+
+/// The cluster would refuse them only when the service is saved, after the nodes were prepared. Its other findings can
+/// be about what does not exist yet.
+pub(super) fn refuse_used_addresses(
+    options: &Options,
+    nodes: &Nodes,
+    edits: impl FnOnce(&str) -> procedures::Result<Vec<Edit>>,
+) -> Result<(), CcsError> {
+    let text = block_on(nodes.conf())?;
+    let mut document = Document::parse(&text).0;
+    apply_all(&mut document, &edits(&text)?).map_err(|(_, error)| error)?;
+    let mut findings = Target::Host(nodes.host.clone()).objections(&document.print(), options.despite_agents)?;
+    findings.retain(|finding| ["address-in-use", "address-taken"].contains(&finding.rule.as_str()));
+    refuse_errors(&findings)
 }

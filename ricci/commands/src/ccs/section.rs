@@ -2,12 +2,10 @@
 //! actions, and the expert options. Pure, like `edit`, which calls it.
 
 use shared::conf::edit::AttributeChanges;
-use shared::conf::network_work;
-use shared::conf::{Document, Edit, ElementId, apply};
+use shared::conf::{Document, Edit, ElementId, apply, network_work};
 
-use super::edit::pairs;
 use super::fault::CcsError;
-use super::options::is_name;
+use super::options::{is_name, pairs};
 
 type Pairs = Vec<(String, String)>;
 

@@ -12,8 +12,7 @@ use super::cluster::Nodes;
 use super::fault::{CcsError, warn};
 use super::json;
 use super::options::Options;
-use super::remote::NodeConnection;
-use super::run::block_on;
+use super::remote::{NodeConnection, block_on};
 
 pub(super) fn list(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [] = words else { return Err(options.misused()) };

@@ -11,9 +11,9 @@ use super::cluster::Nodes;
 use super::fault::{CcsError, warn};
 use super::json;
 use super::options::{Options, take};
-use super::plans::announce;
-use super::remote::NodeConnection;
-use super::run::{block_on, start};
+use super::remote::{NodeConnection, block_on};
+use super::run::start;
+use super::wording::announce;
 use crate::clock::Zone;
 
 pub(super) fn sync(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {

@@ -18,12 +18,12 @@ use shared::ids::ConfVersion;
 use shared::socket::{CHECK_LIMIT, PutConfResult, Reply, SocketRequest};
 use shared::why::{Assumption, Prediction};
 
-use super::declared::in_words;
 use super::fault::{CcsError, warn};
 use super::home::{Draft, StateFolder, write};
 use super::json;
 use super::options::Options;
 use super::remote::{NodeConnection, QUICK};
+use super::wording::in_words;
 use crate::client::{AskError, Client, socket_path};
 use crate::conf_file::{ConfFileError, default_path, news_of, read, render_findings};
 use crate::console::{complain, print};

@@ -13,8 +13,8 @@ use shared::conf::qdevice::PORT;
 use super::cluster::Nodes;
 use super::fault::{CcsError, warn};
 use super::options::Options;
-use super::remote::NodeConnection;
-use super::run::{block_on, start};
+use super::remote::{NodeConnection, block_on};
+use super::run::start;
 
 const PROGRAM: &str = "/usr/sbin/cluster-witness";
 

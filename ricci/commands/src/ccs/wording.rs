@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use imports::take_over::Row;
 use management::judgement::checks::Severity;
+use management::setup::review::Review;
 use management::wire::servers::{Account, Server};
-use procedures::drill::{DrillClients, DrillEffect, DrillReport, DrillService};
-use procedures::restore;
-use procedures::{Failure, NoteKey, Plan, SavedTask, StepRecord, database, drill, folder, leave, template, witness};
+use procedures::drill::{self, DrillClients, DrillEffect, DrillReport, DrillService};
+use procedures::{Failure, NoteKey, Plan, SavedTask, StepRecord, database, folder, leave, restore, template, witness};
+use shared::conf::{diff, load_view};
 use shared::ids::NodeName;
 use shared::sentence;
 use shared::sentence::Text;
@@ -16,6 +17,7 @@ use super::fault::{CcsError, warn};
 use super::json;
 use super::remote::describe;
 use crate::conf_file::render_findings;
+use crate::console::print;
 
 pub(super) fn label(step: &StepRecord) -> &'static str {
     Plan::all_steps().find(|(name, _)| *name == step.name).map_or("", |(_, label)| label)
@@ -225,4 +227,24 @@ pub(super) fn placements(rows: &[Row]) -> String {
 pub(super) fn list<'a>(nodes: impl IntoIterator<Item = &'a NodeName>) -> String {
     let names: BTreeSet<&str> = nodes.into_iter().map(NodeName::as_str).collect();
     if names.is_empty() { "-".to_owned() } else { Vec::from_iter(names).join(",") }
+}
+
+/// Prints the warnings and the changes; fails with the errors.
+pub(super) fn announce(review: &Review) -> Result<(), CcsError> {
+    let all = review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy));
+    findings(all).map_err(|fault| match review.other_data.as_slice() {
+        [] => fault,
+        nodes => {
+            let names = nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(",");
+            CcsError::new(format!("{}\nThe option is: replace={names}", fault.text))
+        }
+    })?;
+    print(&changes(&review.changes));
+    Ok(())
+}
+
+/// One line for each change.
+pub(super) fn in_words(before: &str, after: &str) -> String {
+    let changes = load_view(before).zip(load_view(after)).map(|(before, after)| diff::diff(&before, &after));
+    super::wording::changes(&Vec::from_iter(changes.into_iter().flatten().map(|change| change.to_string().into())))
 }

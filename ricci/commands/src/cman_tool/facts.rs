@@ -97,7 +97,7 @@ pub(crate) fn block_on<T>(question: impl Future<Output = T>) -> Result<T, String
 }
 
 async fn of_corosync(limit: Duration) -> Result<Facts, QueryError> {
-    let limit = crate::client::query_limit(limit);
+    let limit = crate::time_limit::query_limit(limit);
     let keys = ["totem.cluster_name", "nodelist.node.", "runtime.members.", "quorum.two_node"];
     let (votes, values) = tokio::join!(query::votes(limit), query::values_with(&keys, limit));
     let (votes, values) = (votes?, values?);

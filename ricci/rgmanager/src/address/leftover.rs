@@ -9,8 +9,8 @@ use std::os::fd::AsFd as _;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::address_probe;
-use crate::agents::RunSpec;
 use crate::netlink::{self, Link, OwnAddress};
+use crate::run::RunSpec;
 
 /// Called after a successful stop.
 pub(crate) fn remove_leftover(spec: &RunSpec) -> io::Result<()> {

@@ -23,7 +23,8 @@ use tokio_util::sync::CancellationToken;
 
 use self::latecomers::PacketCapture;
 pub(super) use self::leftover::remove_leftover;
-use super::agents::{AGENT_STATE, RunSpec, Runner, essentials};
+use super::places::AGENT_STATE;
+use super::run::{RunSpec, Runner, essentials};
 use super::{address_probe, netlink};
 use node::process::{self, Program, Termination};
 

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use super::{AlarmReport, AlarmSource, Context};
 use crate::files::Paths;
-use crate::{admission, identity};
+use crate::identity;
 
 const EVERY: Duration = Duration::from_secs(3);
 /// A difference counts after this many checks in a row. corosync loads a new configuration within 7 s (`reload`).
@@ -39,7 +39,7 @@ pub(super) async fn run(context: Context, local: NodeId, paths: Paths, conf: wat
         let active = conf.borrow().clone();
         let of_sbd = check_sbd(node, active.as_deref(), now).await;
         // While corosync does not respond, the last result counts.
-        if let (Some(conf), Ok(running)) = (active, RuntimeConf::query(admission::DEADLINE).await) {
+        if let (Some(conf), Ok(running)) = (active, RuntimeConf::query(identity::DEADLINE).await) {
             let difference = identity::difference(&conf, &running, local)
                 .map(|it| it.alarm(node, (&conf, &running), &paths.corosync_conf, now))
                 .or_else(|| identity::other_times(node, &conf, &running, now));

@@ -20,8 +20,7 @@ use engine::database::{FirstData, Job};
 use node::databases::{self, Contents, MARK, beside};
 use node::files::{self, off_loop};
 
-use super::server::DriverResult;
-use super::tablespaces;
+use super::{DriverResult, tablespaces};
 
 /// PostgreSQL's backups contain it. A restored backup has our mark, but may lack commits that this copy has confirmed.
 const BACKUP_LABEL: &str = "backup_label";

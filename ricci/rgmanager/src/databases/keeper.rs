@@ -14,9 +14,9 @@ use super::folder::{self, Folder, FolderContents, STRAY_SUFFIX};
 use super::lags::Lags;
 use super::reporter::Reporter;
 use super::server::{
-    ANSWER_WAIT, Context, DriverEnvironment, DriverResult, FollowAbility, Server, ServerObservation, State, run_folder,
+    ANSWER_WAIT, Context, DriverEnvironment, FollowAbility, Server, ServerObservation, State, run_folder,
 };
-use super::{restarts, unit};
+use super::{DriverResult, restarts, unit};
 
 /// Between two looks while the cluster waits for a change, and for how long after a new job.
 const QUICK: Duration = Duration::from_millis(20);

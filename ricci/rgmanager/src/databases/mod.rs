@@ -159,3 +159,6 @@ impl Databases {
         })
     }
 }
+
+/// The error is a text for the administrator.
+type DriverResult<T> = Result<T, String>;

@@ -18,14 +18,12 @@ use shared::conf::sealed::referred;
 use shared::ids::{NodeName, Time};
 use shared::status::LocalSetting;
 
+use super::DriverResult;
 use super::folder::Folder;
 use super::reporter::Reporter;
 
 /// A server that answers no query for this long has failed. A busy disk or a slow script can delay it for seconds.
 pub(super) const ANSWER_WAIT: Duration = Duration::from_secs(30);
-
-/// The error is a text for the administrator.
-pub(super) type DriverResult<T> = Result<T, String>;
 
 /// A driver. There is one for each database of this node.
 pub(super) trait Server: Send + 'static {

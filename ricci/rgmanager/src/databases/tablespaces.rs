@@ -8,7 +8,7 @@ use std::time::Duration;
 use node::databases::postgresql::data_version;
 use node::databases::{entries, unused_beside};
 
-use super::server::DriverResult;
+use super::DriverResult;
 use super::unit::Account;
 
 /// Begins the name of such a subfolder.

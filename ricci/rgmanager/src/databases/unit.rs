@@ -15,8 +15,8 @@ use rustix::process::{Pid, Signal};
 use shared::conf::database::Database;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
+use super::DriverResult;
 use super::folder::text;
-use super::server::DriverResult;
 use crate::systemd::{Jobs, OWN_UNIT};
 use crate::withheld::FULL_OUTPUT;
 
@@ -80,7 +80,7 @@ pub(super) async fn start(unit: &str, properties: &[&str], command: &[&str]) -> 
     // systemd expands variables in the arguments, but not in the path of the program.
     let escaped: Vec<String> = command.iter().skip(1).map(|word| word.replace('$', "$$")).collect();
     arguments.extend(command.first().copied().into_iter().chain(escaped.iter().map(String::as_str)));
-    let queued = Jobs { places: &crate::agents::SystemPaths::default(), units: &[unit] };
+    let queued = Jobs { places: &crate::places::SystemPaths::default(), units: &[unit] };
     let ended = Box::pin(queued.unless_held(run("systemd-run", &arguments, "", COMMAND_WAIT))).await;
     output("systemd-run", ended.ok_or_else(|| queued.too_late())??).map(drop)
 }

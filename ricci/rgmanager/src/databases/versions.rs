@@ -6,7 +6,8 @@ use shared::sentence;
 use shared::status::{ClusterStatus, Command, Refusal, ServerVersion};
 use shared::text::ResultCode;
 
-use super::server::{Context, DriverResult};
+use super::DriverResult;
+use super::server::Context;
 
 impl Context {
     pub(super) fn note_version(&self, version: impl Into<Option<ServerVersion>>) {

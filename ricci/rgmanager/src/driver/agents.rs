@@ -8,10 +8,11 @@ use shared::status::with_cause;
 
 use super::Driver;
 use super::drill::DRILL_RUN;
-use crate::agents::{OCF_SUCCESS, RunResult, Runs};
+use crate::agents::Runs;
 use crate::cause::{CAUSE_BYTES_MAX, cause};
 use crate::output::telling;
 use crate::plan;
+use crate::run::{OCF_SUCCESS, RunResult};
 use crate::started::StartRecords;
 use crate::times::Times;
 

@@ -8,7 +8,7 @@ use shared::status::{Answer, Refusal};
 use shared::text::ResultCode;
 
 use super::Driver;
-use crate::agents::{OCF_SUCCESS, RunResult};
+use crate::run::{OCF_SUCCESS, RunResult};
 
 /// The engine counts its runs from 0 and never reaches this ID.
 pub(super) const DRILL_RUN: RunId = RunId(u64::MAX);

@@ -14,8 +14,8 @@ use shared::status::{ClusterStatus, Phase};
 use shared::text::ServiceState;
 
 use super::{BackgroundResult, Driver};
-use crate::agents::lock;
 use crate::client_checks::REQUEST_AGAIN_MS;
+use crate::run::lock;
 use crate::systemd::{self, is_needed_by_node, permits, planned_work};
 
 /// What the driver keeps about the configured servers.

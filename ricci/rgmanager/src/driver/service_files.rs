@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::{BackgroundResult, Driver};
-use crate::agents::OCF_ERR_GENERIC;
+use crate::run::OCF_ERR_GENERIC;
 use crate::service_files::store::Store;
 use crate::service_files::watch::FileWatch;
 use crate::trial::{Role, ServiceNeeds, Trial, TrialOutcome};

@@ -11,9 +11,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::Context;
 use super::view::{Notice, View};
-use crate::agents::{OCF_SUCCESS, RunResult, RunSpec};
 use crate::crm_tools::{clone_variables, meta};
 use crate::plan;
+use crate::run::{OCF_SUCCESS, RunResult, RunSpec};
 use crate::times::Times;
 
 const ACTIONS: [&str; 6] = ["start", "stop", "monitor", "promote", "demote", "notify"];

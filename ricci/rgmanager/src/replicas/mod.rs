@@ -25,7 +25,8 @@ use tokio::task::JoinSet;
 use self::agent::Agent;
 use self::view::Notice;
 pub(crate) use self::view::View;
-use crate::agents::{RunResult, Runs, lock};
+use crate::agents::Runs;
+use crate::run::{RunResult, lock};
 use crate::settings::Settings;
 use crate::times::Times;
 

@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::agent::Agent;
 use super::view::View;
-use crate::agents::{
+use crate::run::{
     OCF_DEGRADED, OCF_DEGRADED_PROMOTED, OCF_ERR_GENERIC, OCF_ERR_INSTALLED, OCF_NOT_RUNNING, OCF_RUNNING_PROMOTED,
     OCF_SUCCESS, RunResult,
 };

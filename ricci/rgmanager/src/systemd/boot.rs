@@ -5,18 +5,11 @@ use std::time::Duration;
 
 use super::bus::{Bus, BusError};
 use super::drop_ins::is_guarded;
+use super::names::is_boot_target;
 use super::server::{Server, UNITS_MAX};
 
 /// For one server. A user is waiting.
 const WAIT: Duration = Duration::from_secs(3);
-
-/// Every usual boot reaches these (bootup(7)).
-const BOOT_TARGETS: [&str; 10] =
-    ["default", "graphical", "multi-user", "basic", "sysinit", "sockets", "timers", "paths", "local-fs", "remote-fs"];
-
-pub(super) fn is_boot_target(unit: &str) -> bool {
-    unit.strip_suffix(".target").is_some_and(|name| BOOT_TARGETS.contains(&name))
-}
 
 /// How a boot starts a server, before the cluster has decided where it runs.
 #[derive(Debug, Clone, PartialEq, Eq)]

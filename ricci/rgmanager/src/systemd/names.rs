@@ -18,7 +18,7 @@ pub fn is_needed_by_node(unit: &str) -> bool {
     let name = unit.rsplit_once('.').map_or(unit, |(name, _)| name);
     let name = name.split('@').next().unwrap_or(name);
     let is_of_systemd = name.starts_with("systemd-") && name != "systemd-nspawn";
-    is_of_systemd || OF_NODE.split(' ').any(|own| own == name) || super::boot::is_boot_target(unit)
+    is_of_systemd || OF_NODE.split(' ').any(|own| own == name) || is_boot_target(unit)
 }
 
 /// Whether the script only passes its arguments to systemctl, as the distribution's functions for init scripts do.
@@ -64,6 +64,14 @@ pub(super) fn real_name(alias: &str) -> Option<String> {
 pub(super) fn declares_alias(unit_file: &str, alias: &str) -> bool {
     let mut settings = unit_file.lines().filter_map(|line| line.split_once('='));
     settings.any(|(key, names)| key.trim() == "Alias" && names.split_whitespace().any(|name| name == alias))
+}
+
+/// Every usual boot reaches these (bootup(7)).
+const BOOT_TARGETS: [&str; 10] =
+    ["default", "graphical", "multi-user", "basic", "sysinit", "sockets", "timers", "paths", "local-fs", "remote-fs"];
+
+pub(super) fn is_boot_target(unit: &str) -> bool {
+    unit.strip_suffix(".target").is_some_and(|name| BOOT_TARGETS.contains(&name))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use node::process::{self, Program, Termination};
 use tokio_util::sync::CancellationToken;
 
-use crate::agents::SEARCH_PATH;
+use crate::run::SEARCH_PATH;
 
 /// Runs `$1` as the user `$2`, as the agent `command` does.
 const AS_USER: &str =

@@ -13,9 +13,9 @@ use shared::tree::start_order;
 use super::own_test::lacks_network;
 use super::read_only::{SkipReason, TestResult, WITHOUT_NETWORK, judge};
 use super::{LIMIT, Step, fails, run};
-use crate::agents::{OCF_ERR_UNIMPLEMENTED, OCF_SUCCESS, RunSpec, Runner};
 use crate::cause::cause;
 use crate::masking::mask;
+use crate::run::{OCF_ERR_UNIMPLEMENTED, OCF_SUCCESS, RunSpec, Runner};
 use crate::withheld::withhold_quotes;
 
 /// Agents whose validation needs nothing from the resources before them, and writes nothing.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::Trial;
-use super::inputs::shell;
+use super::as_user::shell;
 
 const HOSTS_MAX: usize = 8;
 const NAME_MAX: usize = 253;

@@ -8,8 +8,9 @@ use serde::{Deserialize, Serialize};
 use shared::sentence;
 use shared::status::CheckCode;
 
+use super::as_user::shell;
 use super::programs::is_installed;
-use super::{Role, Step, backends, run};
+use super::{Role, Step, backends};
 
 /// What one resource uses on its owner.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -109,22 +110,6 @@ pub(super) fn named(text: &str) -> (BTreeSet<String>, Vec<String>) {
         lines().flat_map(paths).filter(|path| !is_created(path)).flat_map(needed).take(PATHS_MAX).collect(),
         lines().filter(includes).flat_map(paths).map(str::to_owned).take(PATHS_MAX).collect(),
     )
-}
-
-/// Runs a command as the user of a unit; see `Step::user`. Returns its output.
-pub(super) async fn output_as(user: Option<&[String; 2]>, command: &[&str]) -> Option<String> {
-    let switch = user.into_iter().flat_map(|[user, group]| ["setpriv", user, group, "--init-groups"]);
-    let line = Vec::from_iter(switch.chain(command.iter().copied()));
-    run(line[0], &line[1..]).await.filter(|ended| ended.code == Some(0)).map(|ended| ended.stdout)
-}
-
-/// `None`: the script has not run to its end.
-pub(super) async fn shell(user: Option<&[String; 2]>, script: &str, patterns: Vec<&String>) -> Option<String> {
-    if patterns.is_empty() {
-        return Some(String::new());
-    }
-    let words = Vec::from_iter(patterns.into_iter().map(String::as_str));
-    output_as(user, &[&["sh", "-c", &format!("{script}\nexit 0"), "sh"][..], &words].concat()).await
 }
 
 fn rights(listed: &str) -> impl Iterator<Item = (&str, &str)> {

@@ -6,6 +6,7 @@
 //! be made says so in the `outcome`. Users know all this as the checks of a service.
 
 mod agent;
+mod as_user;
 mod backends;
 mod beyond_test;
 mod earlier;
@@ -41,10 +42,12 @@ use shared::tree::start_order;
 
 pub(crate) use self::outcome::{ServiceNeeds, TrialCheck, TrialOutcome};
 use self::read_only::SkipReason;
-use crate::agents::{RunSpec, Runner, Runs, SystemPaths};
+use crate::agents::Runs;
 use crate::cgroup::Cgroups;
 use crate::masking::mask_log;
+use crate::places::SystemPaths;
 use crate::plan::plan;
+use crate::run::{RunSpec, Runner};
 use crate::settings::Settings;
 use crate::times::Times;
 

@@ -12,7 +12,7 @@ use shared::sentence::Sentence;
 use shared::status::CheckCode;
 use shared::tree::start_order;
 
-use super::inputs::output_as;
+use super::as_user::output_as;
 use super::outcome::TrialCheck;
 use super::read_only::SkipReason;
 use super::{Step, fails, run};

@@ -28,9 +28,9 @@ use shared::ids::ServiceName;
 use shared::sentence;
 
 use super::app::App;
+use super::caller::Manager;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::Manager;
 use crate::compose::repairs;
 use crate::compose::states::observe;
 

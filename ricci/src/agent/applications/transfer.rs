@@ -24,8 +24,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::agent::app::App;
-use crate::agent::diagnosis::places;
-use crate::agent::peers::{Fallback, PeerCall, check_proof};
+use crate::agent::peers::{Fallback, PeerCall, check_proof, places};
 use crate::agent::problem::ApiError;
 use crate::agent::request_body::JsonBody;
 use crate::compose::images;

@@ -2,137 +2,18 @@
 //! batch. The report has the structure of the request and is updated while the batch runs.
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use management::wire::api::HostOperationKind;
 
+use super::call::{Arguments, FunctionResult, holder, unknown, var};
 use super::queue::{Queue, QueuedBatch};
+use super::report::{DONE, IN_PROGRESS, MODULE_FAILED, NEVER_RUN, REQUEST_FAILED, failure, set_status};
 use super::xml::Element;
 use super::{VERSION, cluster, service};
 use crate::agent::app::App;
-use crate::agent::problem::ApiError;
-use crate::agent::socket::SocketError;
 
 /// The result of `list_modules`.
 pub(super) const MODULES: &[&str] = &["cluster", "log", "reboot", "service"];
-
-/// Polling interval for node operations, which do not signal completion.
-const OPERATION_POLL: Duration = Duration::from_millis(100);
-
-/// The values of `status`.
-const DONE: &str = "0";
-const SCHEDULED: &str = "1";
-const IN_PROGRESS: &str = "2";
-const MODULE_FAILED: &str = "3";
-const REQUEST_FAILED: &str = "4";
-const NEVER_RUN: &str = "5";
-
-/// A failed function call.
-#[derive(Debug)]
-pub(super) struct FunctionError {
-    pub(super) code: i32,
-    pub(super) text: String,
-}
-
-impl FunctionError {
-    pub(super) fn new(text: impl Into<String>) -> Self {
-        Self { code: -1, text: text.into() }
-    }
-}
-
-impl From<ApiError> for FunctionError {
-    fn from(error: ApiError) -> Self {
-        Self::new(error.told())
-    }
-}
-
-impl From<SocketError> for FunctionError {
-    fn from(error: SocketError) -> Self {
-        Self::new(shared::chain(&error))
-    }
-}
-
-/// What a function returns besides `success`.
-pub(super) type FunctionResult = Result<Vec<Element>, FunctionError>;
-
-/// The arguments of a call.
-pub(super) struct Arguments<'a>(&'a Element);
-
-impl<'a> Arguments<'a> {
-    pub(super) fn var(&self, name: &str) -> Option<&'a Element> {
-        self.0.children.iter().find(|child| child.name == "var" && child.attribute("name") == Some(name))
-    }
-
-    pub(super) fn text(&self, name: &str) -> Option<&'a str> {
-        self.var(name).and_then(|var| var.attribute("value")).filter(|value| !value.is_empty())
-    }
-
-    pub(super) fn needed(&self, name: &str) -> Result<&'a str, FunctionError> {
-        self.text(name).ok_or_else(|| FunctionError::new(format!("the variable '{name}' is missing")))
-    }
-
-    pub(super) fn is_set(&self, name: &str, otherwise: bool) -> bool {
-        self.text(name).map_or(otherwise, |value| value == "true")
-    }
-}
-
-/// A variable of a response.
-pub(super) fn var(name: &str, kind: &str, value: impl Into<String>) -> Element {
-    Element::new("var").with("mutable", "false").with("name", name).with("type", kind).with("value", value)
-}
-
-/// A variable that holds elements.
-pub(super) fn holder(name: &str, kind: &str, children: Vec<Element>) -> Element {
-    let holder = Element::new("var").with("mutable", "false").with("name", name).with("type", kind);
-    Element { children, ..holder }
-}
-
-/// The report before anything has run.
-pub(super) fn scheduled(batch: &Element) -> Element {
-    let module = |module: &Element| {
-        let name = module.attribute("name").unwrap_or_default();
-        Element::new("module").with("name", name).with("status", SCHEDULED)
-    };
-    Element {
-        children: batch.children.iter().filter(|child| child.name == "module").map(module).collect(),
-        ..Element::new("batch").with("status", SCHEDULED)
-    }
-}
-
-pub(super) fn has_ended(report: &Element) -> bool {
-    !matches!(report.attribute("status"), Some(SCHEDULED | IN_PROGRESS))
-}
-
-/// Marks the step that was running when ricci exited as failed. Later steps never run.
-pub(super) fn fail_interrupted(batch: &Element, report: &mut Element) {
-    let under_way = |module: &Element| module.attribute("status") == Some(IN_PROGRESS);
-    let Some(number) = report.children.iter().position(under_way) else { return };
-    let request = batch.children.iter().filter(|child| child.name == "module").nth(number);
-    let request = request.and_then(|module| module.child("request"));
-    let function = request.and_then(|request| request.child("function_call")).and_then(|call| call.attribute("name"));
-    let why = FunctionError::new(
-        "ricci was restarted while this was under way; see whether it was done, and ask again if it is still wanted",
-    );
-    let told = Element::new("function_response").with("function_name", function.unwrap_or_default());
-    let response = Element::new("response")
-        .with("API_version", VERSION)
-        .with("sequence", request.and_then(|request| request.attribute("sequence")).unwrap_or_default())
-        .holding(Element { children: failure(why), ..told });
-    report.children[number].inner.clear();
-    report.children[number].children = vec![response];
-    set_status(&mut report.children[number], REQUEST_FAILED);
-    report.children[number + 1..].iter_mut().for_each(|module| set_status(module, NEVER_RUN));
-    set_status(report, REQUEST_FAILED);
-}
-
-/// The response to a failed call.
-fn failure(FunctionError { code, text }: FunctionError) -> Vec<Element> {
-    vec![
-        var("success", "boolean", "false"),
-        var("error_code", "int", code.to_string()),
-        var("error_description", "string", text),
-    ]
-}
 
 /// The state of a running batch.
 pub(super) struct Progress {
@@ -197,12 +78,6 @@ fn reboots(module: &Element) -> bool {
     module.attribute("name") == Some("reboot") && call.and_then(|call| call.attribute("name")) == Some("reboot_now")
 }
 
-fn set_status(element: &mut Element, status: &str) {
-    if let Some((_, value)) = element.attributes.iter_mut().find(|(name, _)| name == "status") {
-        status.clone_into(value);
-    }
-}
-
 /// One call; its status and response.
 async fn step(app: &Arc<App>, origin: &str, module: &Element) -> (&'static str, Element) {
     let Some(request) = module.child("request") else {
@@ -262,10 +137,6 @@ async fn call_function(
     }
 }
 
-pub(super) fn unknown(module: &str, function: &str) -> FunctionError {
-    FunctionError::new(format!("the module {module} has no function '{function}'"))
-}
-
 /// The log lines of the last `age` seconds. If `tags` are given, the program or text must match one of them.
 async fn log(app: &App, with: &Arguments<'_>) -> FunctionResult {
     let age_s: u64 = with.text("age").and_then(|text| text.parse().ok()).unwrap_or(u64::MAX);
@@ -290,27 +161,6 @@ async fn log(app: &App, with: &Arguments<'_>) -> FunctionResult {
     Ok(vec![holder("log", "list_xml", entries.collect())])
 }
 
-/// Starts a node operation and waits until it finishes.
-pub(super) async fn operate(
-    app: &Arc<App>,
-    kind: HostOperationKind,
-    at_boot: bool,
-    origin: &str,
-) -> Result<(), FunctionError> {
-    app.operations.begin(app, kind, at_boot, origin).await?;
-    loop {
-        match app.operations.last().await {
-            Some(operation) if operation.kind == kind && operation.ended_ms.is_none() => {
-                tokio::time::sleep(OPERATION_POLL).await;
-            }
-            Some(operation) if operation.kind == kind => {
-                return operation.failure.map_or(Ok(()), |why| Err(FunctionError::new(why)));
-            }
-            _ => return Err(FunctionError::new("another operation of this node has taken its place")),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::future::Future as _;
@@ -319,6 +169,7 @@ mod tests {
     use std::task::{Context, Waker};
 
     use super::*;
+    use crate::agent::legacy::report::{SCHEDULED, scheduled};
     use crate::agent::legacy::xml;
 
     #[test]

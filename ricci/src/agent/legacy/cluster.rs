@@ -10,13 +10,12 @@ use shared::socket::{FenceOperation, PutConfResult, Reply, SocketRequest};
 use shared::status::{Answer, ClusterStatus, Command, Membership, Outcome, Request};
 use shared::text::{ResultCode, ServiceState};
 
-use super::batch::{Arguments, FunctionError, FunctionResult, holder, operate, unknown, var};
+use super::call::{Arguments, FunctionError, FunctionResult, holder, operate, unknown, var};
 use super::xml::Element;
 use super::{document, draft, key, layout, schema};
 use crate::agent::app::App;
-use crate::agent::conf;
-use crate::agent::operations::LISTEN_POLL;
-use crate::agent::socket::{SocketError, unexpected};
+use crate::agent::socket::{LISTEN_POLL, SocketError, unexpected};
+use crate::agent::{conf, leave};
 
 const ASK_WAIT: Duration = Duration::from_secs(3);
 /// A request is multicast before it is answered.
@@ -70,7 +69,7 @@ pub(super) async fn call(app: &Arc<App>, origin: &str, function: &str, with: &Ar
         "stop_node" => {
             operate(app, HostOperationKind::Stop, with.is_set("disable_services", true), origin).await?;
             if with.is_set("purge_conf", false) {
-                conf::leave(app, origin).await?;
+                leave::leave(app, origin).await?;
             }
             Ok(Vec::new())
         }
@@ -186,7 +185,7 @@ async fn replace_cluster(app: &App, origin: &str, next: &str) -> Result<(), Func
     if (!new.nodes.is_empty() && key::has_run(app).await) || conf::may_follow(app, next).await? {
         return Ok(());
     }
-    Ok(conf::leave(app, origin).await?)
+    Ok(leave::leave(app, origin).await?)
 }
 
 async fn bring_into_force(app: &App, origin: &str, text: String) -> FunctionResult {

@@ -10,10 +10,10 @@ use management::wire::api::PutConf;
 use shared::conf::check::is_unfinished;
 use shared::conf::{Finding, Severity, load};
 
-use super::batch::FunctionError;
+use super::call::FunctionError;
 use crate::agent::app::App;
 use crate::agent::conf;
-use crate::agent::operations::LISTEN_POLL;
+use crate::agent::socket::LISTEN_POLL;
 use node::files;
 
 /// It may hold fence device passwords.

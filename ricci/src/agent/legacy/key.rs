@@ -16,12 +16,12 @@ use management::wire::api::CorosyncKey;
 use serde::{Deserialize, Serialize};
 use shared::conf::load_view;
 
-use super::batch::FunctionError;
+use super::call::FunctionError;
 use super::{draft, peer};
 use crate::agent::app::App;
 use crate::agent::host::Daemon;
-use crate::agent::operations::LISTEN_POLL;
-use crate::agent::{conf, corosync_key, tls};
+use crate::agent::socket::LISTEN_POLL;
+use crate::agent::{conf, corosync_key, leave, tls};
 use node::files;
 use node::fingerprint::{Fingerprint, sha256_hex};
 
@@ -165,7 +165,7 @@ pub(super) async fn take(app: &App, origin: &str, text: &str, invitation: Invita
         Err(error) => return Err(error),
     };
     if has_run {
-        conf::leave(app, origin).await?;
+        leave::leave(app, origin).await?;
     }
     let _one_at_a_time = app.changing_files.lock().await;
     store(app, &NewKey { key, invitation, taken_by: BTreeSet::new() }).await?;

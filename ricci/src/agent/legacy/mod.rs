@@ -8,6 +8,7 @@
 //! until their report was read.
 
 mod batch;
+mod call;
 mod cluster;
 mod document;
 mod draft;
@@ -16,6 +17,7 @@ mod key;
 mod layout;
 mod peer;
 mod queue;
+mod report;
 mod schema;
 mod service;
 mod xml;
@@ -111,7 +113,7 @@ impl Legacy {
         while reports.known.len() >= REPORTS_MAX {
             // Prefer to evict a finished batch: clients will still query the running ones.
             let has_ended =
-                |report: &Mutex<Element>| batch::has_ended(&report.lock().unwrap_or_else(PoisonError::into_inner));
+                |report: &Mutex<Element>| report::has_ended(&report.lock().unwrap_or_else(PoisonError::into_inner));
             let oldest = reports.known.iter().find(|(_, report)| has_ended(report)).or(reports.known.first_key_value());
             let Some(id) = oldest.map(|(id, _)| *id) else { break };
             reports.known.remove(&id);
@@ -130,17 +132,17 @@ pub(super) fn new_cluster(app: &App) -> [PathBuf; 2] {
 }
 
 /// Resumes unfinished batches at startup.
-pub(super) async fn resume(app: &Arc<App>) {
-    let queue = app.legacy.queue.clone();
+pub(super) async fn resume(app: &Arc<App>, legacy: &Legacy) {
+    let queue = legacy.queue.clone();
     let (last_id, found) = files::off_loop(move || queue.load()).await;
-    app.legacy.reports().last_id = last_id;
+    legacy.reports().last_id = last_id;
     for (id, QueuedBatch { origin, batch, report }) in found {
-        let has_ended = batch::has_ended(&report);
+        let has_ended = report::has_ended(&report);
         let report = Arc::new(Mutex::new(report));
-        app.legacy.reports().known.insert(id, Arc::clone(&report));
+        legacy.reports().known.insert(id, Arc::clone(&report));
         if !has_ended {
             tracing::info!(id, origin, "legacy protocol batch resumed");
-            let progress = Progress { id, queue: app.legacy.queue.clone(), origin, batch, report };
+            let progress = Progress { id, queue: legacy.queue.clone(), origin, batch, report };
             let app = Arc::clone(app);
             tokio::spawn(async move { batch::run(&app, &progress).await });
         }
@@ -150,6 +152,7 @@ pub(super) async fn resume(app: &Arc<App>) {
 /// Serves one client until either side ends the session.
 pub(super) async fn converse<S>(
     app: &Arc<App>,
+    legacy: &Legacy,
     stream: S,
     address: SocketAddr,
     certificate: Option<Fingerprint>,
@@ -157,8 +160,8 @@ pub(super) async fn converse<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let mut session = Session { app, stream, address, failures: 0, certificate: certificate.clone() };
-    let Ok(_place) = app.legacy.clients.try_acquire() else {
+    let mut session = Session { app, legacy, stream, address, failures: 0, certificate: certificate.clone() };
+    let Ok(_place) = legacy.clients.try_acquire() else {
         return session.send("overload - come back later").await;
     };
     let Some(_) = certificate else {
@@ -175,6 +178,7 @@ where
 
 struct Session<'a, S> {
     app: &'a Arc<App>,
+    legacy: &'a Legacy,
     stream: S,
     address: SocketAddr,
     failures: u32,
@@ -344,17 +348,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
     async fn process_batch(&mut self, request: &Element) -> (Success, Vec<Element>, bool) {
         let Some(batch) = request.child("batch") else { return (Success::BatchMissing, Vec::new(), false) };
         let (origin, batch) = (self.origin(), batch.clone());
-        let queued = QueuedBatch { report: batch::scheduled(&batch), origin: origin.clone(), batch: batch.clone() };
+        let queued = QueuedBatch { report: report::scheduled(&batch), origin: origin.clone(), batch: batch.clone() };
         let report = Arc::new(Mutex::new(queued.report.clone()));
-        let (id, dropped) = self.app.legacy.place(&report);
-        let queue = self.app.legacy.queue.clone();
+        let (id, dropped) = self.legacy.place(&report);
+        let queue = self.legacy.queue.clone();
         for old in dropped {
             queue.forget(old).await;
         }
         // Store the batch before acknowledging it.
         if let Err(error) = queue.add(id, &queued).await {
             tracing::error!(error = shared::chain(&error), "batch rejected because it cannot be saved");
-            self.app.legacy.reports().known.remove(&id);
+            self.legacy.reports().known.remove(&id);
             return (Success::InternalError, Vec::new(), false);
         }
         let app = Arc::clone(self.app);
@@ -371,9 +375,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
     async fn take_report(&self, id: u64, report: &Mutex<Element>) -> Element {
         let mut told = report.lock().unwrap_or_else(PoisonError::into_inner).clone();
         told.attributes.insert(0, ("batch_id".to_owned(), id.to_string()));
-        if batch::has_ended(&told) {
-            self.app.legacy.reports().known.remove(&id);
-            self.app.legacy.queue.forget(id).await;
+        if report::has_ended(&told) {
+            self.legacy.reports().known.remove(&id);
+            self.legacy.queue.forget(id).await;
         }
         told
     }
@@ -381,7 +385,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
     async fn report(&self, request: &Element) -> (Success, Vec<Element>, bool) {
         let wrong = (Success::BatchIdWrong, Vec::new(), false);
         let Some(id) = request.attribute("batch_id").and_then(|id| id.parse().ok()) else { return wrong };
-        let known = self.app.legacy.reports().known.get(&id).cloned();
+        let known = self.legacy.reports().known.get(&id).cloned();
         match known {
             Some(report) => (Success::Ok, vec![self.take_report(id, &report).await], false),
             None => wrong,

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use super::batch::FunctionError;
+use super::call::FunctionError;
 use super::ends::DocumentScanner;
 use super::key::Invitation;
 use super::xml::{Element, parse};

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::batch;
+use super::report;
 use super::xml::{self, Element};
 use node::files::{self, FileError};
 
@@ -97,7 +97,7 @@ impl QueuedBatch {
         let modules = report.children.iter().map(|module| Element { children: Vec::new(), ..module.clone() });
         let report = Element { children: modules.collect(), inner: String::new(), ..report.clone() };
         let mut queued = Self { origin: kept.attribute("origin")?.to_owned(), batch, report };
-        batch::fail_interrupted(&queued.batch, &mut queued.report);
+        report::fail_interrupted(&queued.batch, &mut queued.report);
         Some(queued)
     }
 }
@@ -112,7 +112,7 @@ mod tests {
 
     fn queued() -> QueuedBatch {
         let batch = xml::parse(BATCH.as_bytes()).unwrap();
-        let report = batch::scheduled(&batch);
+        let report = report::scheduled(&batch);
         QueuedBatch { origin: "legacy client 10.0.0.1".into(), batch, report }
     }
 

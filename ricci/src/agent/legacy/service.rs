@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::batch::{Arguments, FunctionError, FunctionResult, holder, unknown};
+use super::call::{Arguments, FunctionError, FunctionResult, holder, unknown};
 use super::xml::Element;
 use super::{draft, key};
 use crate::agent::app::App;

@@ -1,13 +1,13 @@
 //! Reads the configuration files of servers, and keeps the cluster's settings in a marked block at their end.
 
 use std::fs;
-use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
+use super::system::failed;
 use crate::agent::problem::ApiError;
-use node::files::{self, FileError};
+use node::files;
 
 pub(super) const ALL_ADDRESSES: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
 
@@ -147,11 +147,6 @@ pub(super) fn write_block(file: &Path, lines: &str) -> Result<(), ApiError> {
     let text = fs::read_to_string(file).map_err(failed("read", file))?;
     files::write_atomic(file, with_block(&text, lines).as_bytes(), about.mode() & 0o777)?;
     Ok(chown(file, Some(about.uid()), Some(about.gid())).map_err(failed("write", file))?)
-}
-
-pub(super) fn failed(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FileError {
-    let path = path.to_owned();
-    move |source| FileError { doing, path, source }
 }
 
 /// For tests with damaged text: the number of settings in each syntax, and the text with these lines as its block.

@@ -15,12 +15,12 @@ use node::files::off_loop;
 use shared::agents::programs::Platform;
 use shared::sentence;
 
-use super::config::failed;
-use super::{disk, network_of, package, stop, system};
+use super::system::{self, failed};
+use super::{disk, network_of, package, stop};
 use crate::agent::app::App;
+use crate::agent::caller::Manager;
 use crate::agent::problem::ApiError;
 use crate::agent::request_body::JsonBody;
-use crate::agent::routes::Manager;
 
 /// The part of a report that differs between servers.
 struct ServerDetails {

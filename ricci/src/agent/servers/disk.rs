@@ -3,31 +3,23 @@
 
 use std::fs;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
-use management::setup::folders::contents;
 use management::setup::storage::FileSystem;
 use management::wire::servers::{DataDirectory, SharedDisk};
 pub(in crate::agent) use node::mount_points::is_mounted;
 use shared::sentence;
 use shared::sentence::Sentence;
 
-use super::config::{entries, failed};
-use super::system::{failure, is_on_shared_file_system, query, run};
+use super::config::entries;
+use super::system::{failed, failure, is_on_shared_file_system, query, run};
 use crate::agent::problem::ApiError;
 use crate::agent::storage;
+use crate::agent::storage::work_mount::{WORK, text, while_at_work};
 
-/// Where the disk is mounted during the copy.
-pub(in crate::agent) const WORK: &str = "/run/cluster/new-disk/files";
-/// A killed copy closes its files when its last write has ended.
-const UNMOUNT_TRIES: usize = 60;
 /// The copy is made in one directory and renamed to the other, so that an interrupted copy never passes as data.
 const INCOMPLETE: &str = ".ricci-incomplete-copy";
 const COMPLETE: &str = ".ricci-complete-copy";
-
-fn text(path: &Path) -> String {
-    path.display().to_string()
-}
 
 fn resolved(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| path.to_owned())
@@ -68,14 +60,6 @@ pub(super) async fn inspect(device: &str) -> Result<Option<SharedDisk>, ApiError
         disk.uuid = tag("UUID=");
     }
     Ok(Some(disk))
-}
-
-pub(in crate::agent) async fn create_directory(directory: &Path) -> Result<(), ApiError> {
-    let climbs = directory.components().any(|part| part == Component::ParentDir);
-    if !directory.is_absolute() || directory.parent().is_none() || climbs {
-        return Err(ApiError::bad_request("enter the full path, for example /srv/data"));
-    }
-    if directory.exists() { Ok(()) } else { run("install", &["-d", "-m", "755", &text(directory)]).await }
 }
 
 /// Whether a directory has no files of a server.
@@ -135,36 +119,6 @@ pub(in crate::agent) async fn fill(
         sentence!("{device} already contains files, which the service will use", device)
     };
     Ok((device, done))
-}
-
-pub(in crate::agent) async fn while_mounted<T>(
-    device: &str,
-    directory: &Path,
-    work: impl Future<Output = Result<T, ApiError>>,
-) -> Result<T, ApiError> {
-    let directory = text(directory);
-    run("mount", &[device, &directory]).await?;
-    let result = work.await;
-    for _ in 0..UNMOUNT_TRIES {
-        if run("umount", &[&directory]).await.is_ok() {
-            return result;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(500)).await;
-    }
-    run("umount", &[&directory]).await.and(result)
-}
-
-/// Mounts the device at `WORK`, where the owners of its files cannot reach them.
-pub(in crate::agent) async fn while_at_work<T>(
-    device: &str,
-    work: impl Future<Output = Result<T, ApiError>>,
-) -> Result<T, ApiError> {
-    // Left by a ricci that was killed.
-    for place in [WORK, contents::WORK].into_iter().filter(|place| is_mounted(Path::new(place))) {
-        run("umount", &[place]).await?;
-    }
-    run("install", &["-d", "-m", "700", contents::WORK, WORK]).await?;
-    while_mounted(device, Path::new(WORK), work).await
 }
 
 /// Returns whether the target has the files of the source now.

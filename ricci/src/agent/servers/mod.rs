@@ -34,10 +34,11 @@ use shared::sentence;
 use shared::sentence::{Sentence, Text};
 
 use super::app::App;
+use super::caller::Manager;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::Manager;
 use super::storage::folder_data::while_unserved;
+use super::storage::work_mount;
 use crate::tree_copy::Pass;
 
 pub(super) use backups::{follow_backup_work, inspect_repository};
@@ -256,7 +257,7 @@ async fn prepare_data(setup: &Setup, credentials: Option<&Credentials>) -> Resul
     require_stopped(setup).await?;
     let directory = setup.directory.as_deref().map(Path::new);
     if let Some(directory) = directory {
-        disk::create_directory(directory).await?;
+        work_mount::create_directory(directory).await?;
     }
     let (Some(device), Some(directory)) = (&setup.device, directory) else {
         let done = prepare_files(setup, credentials).await?;
@@ -270,7 +271,7 @@ async fn prepare_data(setup: &Setup, credentials: Option<&Credentials>) -> Resul
         Some(folder) => (device.clone(), Box::pin(super::folders::copy_in(folder, Pass::Last)).await?),
         None => disk::fill(device, directory, setup.format).await?,
     };
-    let done = disk::while_mounted(&device, directory, Box::pin(prepare_files(setup, credentials))).await?;
+    let done = work_mount::while_mounted(&device, directory, Box::pin(prepare_files(setup, credentials))).await?;
     Ok(Text::clauses([filled].into_iter().chain(done).map(Text::from)))
 }
 

@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 use management::wire::servers::{Login, Settings, Setup};
 use shared::sentence;
 
-use super::config::{self, ALL_ADDRESSES, Directive, Syntax, failed, value};
-use super::{Credentials, disk, system};
+use super::config::{self, ALL_ADDRESSES, Directive, Syntax, value};
+use super::system::{self, failed};
+use super::{Credentials, disk};
 use crate::agent::problem::ApiError;
 
 /// The configuration without the cluster's block.

@@ -1,5 +1,6 @@
 //! Units and init scripts of this node, and the programs that the steps run.
 
+use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use shared::agents::mapping::unit_name;
 use shared::sentence;
 
 use crate::agent::problem::ApiError;
+use node::files::FileError;
 use node::process::{ProgramOutput, Run, capture};
 
 /// For queries.
@@ -93,7 +95,7 @@ pub(super) async fn take_from_systemd(unit: &str, is_guarded: bool) -> Result<()
     let links: Vec<_> = paths.filter_map(|path| Some((std::fs::read_link(&path).ok()?, path))).collect();
     let disabled = run("systemctl", &["disable", "--no-reload", "--", unit]).await;
     for (target, link) in links.iter().filter(|(_, link)| !link.is_symlink()) {
-        std::os::unix::fs::symlink(target, link).map_err(super::config::failed("write", link))?;
+        std::os::unix::fs::symlink(target, link).map_err(failed("write", link))?;
     }
     disabled?;
     // It also disables the units in `Also=`, and the cluster starts only the enabled ones.
@@ -141,6 +143,11 @@ pub(in crate::agent) fn free_bytes(path: &Path) -> u64 {
 
 pub(super) async fn user_id(user: &str) -> Result<Option<u32>, ApiError> {
     Ok(query("id", &["-u", "--", user]).await?.stdout.trim().parse().ok())
+}
+
+pub(super) fn failed(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FileError {
+    let path = path.to_owned();
+    move |source| FileError { doing, path, source }
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ use shared::status::{ClusterStatus, ServiceStatus};
 
 use super::reviews::Reviews;
 use crate::agent::app::App;
-use crate::agent::diagnosis::places;
+use crate::agent::peers::places;
 
 const STATUS_WAIT: Duration = Duration::from_secs(10);
 /// Routine looks at many services share one status.

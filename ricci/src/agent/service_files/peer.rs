@@ -16,7 +16,7 @@ use shared::ids::{NodeName, ServiceName};
 use shared::sentence;
 
 use super::context::{Context, lock};
-use crate::agent::diagnosis::places;
+use crate::agent::peers::places;
 
 pub(super) const TOPIC: &str = "files";
 pub(super) const PROOF_HEADER: &str = "x-cluster-proof";

@@ -8,7 +8,7 @@ use management::setup::storage::Session;
 use shared::sentence;
 use shared::sentence::Sentence;
 
-use super::{INITIATOR, facts, multipath, portals, refused, run};
+use super::{INITIATOR, multipath, portals, refused, report, run};
 use crate::agent::problem::ApiError;
 use node::files::{self, FileError};
 
@@ -100,7 +100,7 @@ async fn start_daemon(new_initiator: bool) -> Result<(), ApiError> {
 /// Returns the session through this portal, if there is one. With another portal, multipath must take the disks first.
 async fn check_other_portals(portal: &str, target: &str) -> Result<Option<Session>, ApiError> {
     let (mut own, mut has_other) = (None, false);
-    for session in facts::sessions().await?.into_iter().filter(|session| session.target == target) {
+    for session in report::sessions().await?.into_iter().filter(|session| session.target == target) {
         if portals::is_same(&session, portal).await {
             own = Some(session);
         } else {

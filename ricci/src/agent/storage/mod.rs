@@ -15,7 +15,9 @@ mod locks;
 mod lvm;
 mod multipath;
 mod portals;
+mod report;
 mod sbd;
+pub(super) mod work_mount;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -47,7 +49,7 @@ const WAIT: Duration = Duration::from_secs(100);
 pub(super) async fn read(app: &App) -> Result<NodeStorage, ApiError> {
     let conf = super::conf::read(app).await.ok().flatten().and_then(|(_, text)| shared::conf::load_view(&text));
     let unused_folders = conf.as_ref().map_or_else(node::folders::all, node::folders::unused);
-    Ok(NodeStorage { unused_folders, ..facts::read().await? })
+    Ok(NodeStorage { unused_folders, ..report::read().await? })
 }
 
 /// Runs a step. Only one runs at a time.

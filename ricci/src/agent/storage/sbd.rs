@@ -1,17 +1,15 @@
 //! Reports SBD disks and the daemon, writes new headers, and runs the daemon without Pacemaker.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use management::setup::storage::sbd::{self, NodeSbd, SbdDisk};
 use shared::sentence;
 use shared::sentence::Sentence;
 
-use super::facts::LocalDisk;
+use super::facts::{LocalDisk, has_header};
 use super::{claims, disk, end_of, inspection, is_installed, refused, run};
 use crate::agent::problem::ApiError;
 use node::files::{self, off_loop};
-use node::process::capture;
 
 /// Replaces the unit of the package, which stops with corosync: a node that has lost corosync may still run services.
 const UNIT: &str = "/etc/systemd/system/sbd.service";
@@ -19,15 +17,6 @@ const UNIT_HEAD: &str = "# Written by ricci.";
 const WATCHDOG: &str = "/dev/watchdog";
 /// The kernel gives the name /dev/watchdog to the first watchdog.
 const WATCHDOG_FACTS: &str = "/sys/class/watchdog/watchdog0";
-/// A disk that does not respond must not delay the report for long.
-const READ_WAIT: Duration = Duration::from_secs(5);
-
-/// Whether a disk begins with an SBD header. Bypasses the cache, because other nodes write to the disk.
-pub(super) async fn has_header(device: &Path) -> bool {
-    let input = format!("if={}", device.display());
-    let arguments = [input.as_str(), "bs=4096", "count=1", "iflag=direct", "status=none"];
-    capture("/bin/dd", &arguments, READ_WAIT).await.is_ok_and(|ended| ended.stdout.starts_with(sbd::MAGIC))
-}
 
 pub(super) async fn read(disks: &[LocalDisk]) -> NodeSbd {
     let daemon = off_loop(node::sbd::daemon).await;

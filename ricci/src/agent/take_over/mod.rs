@@ -11,8 +11,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Extension, State};
 use imports::take_over::{PacemakerForecast, TakeOverFacts, TakeOverRecord, TakeOverStep};
-use management::wire::api::CheckConf;
-use management::wire::api::StorageStepResult;
+use management::wire::api::{CheckConf, StorageStepResult};
 use node::files::{self, off_loop};
 use rgmanager::by_hand;
 use rgmanager::take_over::{TakeOverMarker, corosync_obstacle};
@@ -23,10 +22,10 @@ use shared::socket::{Reply, SocketRequest};
 
 use self::record::TakeOverStore;
 use super::app::App;
+use super::caller::Manager;
 use super::conf;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::Manager;
 use super::servers::system::{query, run};
 
 type AppState = State<Arc<App>>;

@@ -21,10 +21,10 @@ use shared::sentence;
 use tokio::time::{Instant, sleep};
 
 use super::app::App;
+use super::caller::Manager;
 use super::host::Host;
 use super::problem::ApiError;
 use super::request_body::JsonBody;
-use super::routes::Manager;
 pub(super) use probe::probe;
 
 const UNIT: &str = "corosync-qdevice.service";

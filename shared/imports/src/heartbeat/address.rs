@@ -3,7 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use super::scripts::report_dropped;
+use super::dropped::report_dropped;
 use crate::report::{Report, SourceLocation, short};
 use shared::sentence;
 

@@ -1,8 +1,8 @@
 //! `cib.xml`, the configuration of Heartbeat 2 with `crm on`, as haresources2cib writes it: groups of resources, each
 //! with a preferred node. Produces the same groups as `haresources`; anything that format cannot express is reported.
 
+use super::dropped::report_dropped_parameters;
 use super::haresources::{ADDRESS_SCRIPT, Group, Resource};
-use super::scripts::report_dropped_parameters;
 use crate::File;
 use crate::report::{Report, SourceLocation, short};
 use shared::conf::{Document, ElementId};

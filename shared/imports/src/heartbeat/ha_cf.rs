@@ -2,8 +2,8 @@
 //! interprets them.
 
 use super::directives::{Directive, Form, find};
+use super::dropped::report_dropped;
 use super::note_repair;
-use super::scripts::report_dropped;
 use crate::File;
 use crate::report::{Outcome, Report, short};
 use crate::source::{Comments, Line, lines};

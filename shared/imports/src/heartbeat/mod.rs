@@ -12,6 +12,7 @@ mod cluster;
 mod decisions;
 mod directives;
 mod director;
+mod dropped;
 mod groups;
 pub mod ha_cf;
 pub mod haresources;

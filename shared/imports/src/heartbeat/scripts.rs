@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::address;
-use super::director;
+use super::dropped::{report_dropped, report_dropped_parameters};
 use super::haresources::{OCF, Resource};
 use super::links::{Link, check_address};
+use super::{address, director};
 use crate::report::{Report, SourceLocation, short};
 use shared::agents::mapping;
 use shared::conf::edit::{Attributes, ResourceSpec};
@@ -230,28 +230,6 @@ fn fitted(resource: &Resource, attributes: &[&str], place: SourceLocation, repor
         _ => report_dropped(&resource.script, &extra, place, report),
     }
     values
-}
-
-/// Reports positional values that have no place in cluster.conf, if there are any.
-pub(super) fn report_dropped(name: &str, values: &[impl AsRef<str>], place: SourceLocation, report: &mut Report) {
-    let values: Vec<&str> = values.iter().map(AsRef::as_ref).filter(|value| !value.is_empty()).collect();
-    if !values.is_empty() {
-        let text =
-            sentence!("{name} has values that are not imported: {values}", name, values = short(&values.join(" ")));
-        report.warning(place, "argument-dropped", text, "check whether they are still needed");
-    }
-}
-
-/// Reports named parameters that have no place in cluster.conf, if there are any. Their values can be secret.
-pub(super) fn report_dropped_parameters(name: &str, names: &[&str], place: SourceLocation, report: &mut Report) {
-    if !names.is_empty() {
-        let text = sentence!(
-            "these parameters of {name} are not imported: {names}",
-            name = short(name),
-            names = names.iter().take(20).map(|name| short(name)).collect::<Vec<_>>().join(", ")
-        );
-        report.warning(place, "argument-dropped", text, "check whether they are still needed");
-    }
 }
 
 /// The shipped script whose name differs only in case, as in `IPAddr`. Init scripts run without arguments.

@@ -16,8 +16,7 @@ use crate::ccs::cluster::Nodes;
 use crate::ccs::declared::keep_references;
 use crate::ccs::fault::CcsError;
 use crate::ccs::options::Options;
-use crate::ccs::remote::NodeConnection;
-use crate::ccs::run::block_on;
+use crate::ccs::remote::{NodeConnection, block_on};
 use crate::ccs::target::{Target, host_conf};
 use crate::ccs::wording;
 

@@ -14,7 +14,8 @@ use shared::ids::NodeId;
 use super::files::Files;
 use super::session::{identifier, literal};
 use super::{ANSWER_WAIT, Mariadb, PollDeadline};
-use crate::databases::server::{Context, DriverResult};
+use crate::databases::DriverResult;
+use crate::databases::server::Context;
 
 /// The driver's account for the local socket. It gets a new password at every start.
 pub(super) const ADMINISTRATOR: &str = "rgmanager";

@@ -13,7 +13,8 @@ use super::accounts::REPLICATOR;
 use super::files::{Files, Settings, complaint, line, lines};
 use super::session::{LOG, Log, Peer, identifier};
 use super::{ANSWER_WAIT, SLOW_POLL};
-use crate::databases::server::{Context, DriverResult};
+use crate::databases::DriverResult;
+use crate::databases::server::Context;
 
 const SCRIPT: &str = include_str!("copy.sh");
 const INSTALL_WAIT: Duration = Duration::from_secs(600);

@@ -13,8 +13,9 @@ use shared::conf::database::Database;
 
 use super::history::standby_id;
 use super::session::literal;
+use crate::databases::DriverResult;
 use crate::databases::folder::{self, text};
-use crate::databases::server::{Context, DriverResult, run_folder};
+use crate::databases::server::{Context, run_folder};
 use crate::databases::unit::{self, Account, COMMAND_WAIT};
 
 /// The start of the names of the binary log.

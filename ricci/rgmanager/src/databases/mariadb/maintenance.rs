@@ -9,7 +9,7 @@ use super::Mariadb;
 use super::files::Files;
 use super::history::History;
 use super::session::{Log, literal};
-use crate::databases::server::DriverResult;
+use crate::databases::DriverResult;
 
 const HARMLESS: [&str; 3] = ["flush ", "analyze table", "optimize table"];
 const BOOKMARK_EVERY: Duration = Duration::from_secs(2);

@@ -30,8 +30,8 @@ use self::history::{FIRST_TERM, History};
 use self::primary::{Probe, WaitingCommit};
 use self::session::{LOG, Log, Row, Session, silent};
 use super::folder::{self, Folder, text};
-use super::server::{ANSWER_WAIT, Context, DriverResult, FollowAbility, Server, ServerObservation, State};
-use super::unit;
+use super::server::{ANSWER_WAIT, Context, FollowAbility, Server, ServerObservation, State};
+use super::{DriverResult, unit};
 
 /// For a crash recovery, and for applying the relay log.
 const REPLAY_WAIT: Duration = Duration::from_secs(6 * 3600);

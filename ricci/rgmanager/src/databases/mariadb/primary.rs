@@ -14,7 +14,8 @@ use super::files::{Files, ServerMarker};
 use super::history::{History, primary_id};
 use super::session::{Peer, Row, STREAM, Session, Stream};
 use super::{ANSWER_WAIT, Mariadb, POLL, PollDeadline, READ_ONLY};
-use crate::databases::server::{Context, DriverResult, StandbyProgress};
+use crate::databases::DriverResult;
+use crate::databases::server::{Context, StandbyProgress};
 
 /// How long a look waits for a standby that has a session. A later answer counts in the next look.
 const REPORT_WAIT: Duration = Duration::from_millis(100);

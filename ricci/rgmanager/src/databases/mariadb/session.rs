@@ -12,8 +12,9 @@ use tokio::time::timeout;
 use super::accounts::{self, ADMINISTRATOR, REPLICATOR};
 use super::history::{FIRST_TERM, History};
 use crate::client_checks::MysqlSession;
+use crate::databases::DriverResult;
 use crate::databases::folder::text;
-use crate::databases::server::{Context, DriverResult};
+use crate::databases::server::Context;
 
 const QUERY: u8 = 3;
 const CONNECT_WAIT: Duration = Duration::from_secs(2);

@@ -12,7 +12,8 @@ use super::accounts::{replication_password, stream_user};
 use super::files::{Files, ServerMarker};
 use super::session::{LOG, Log, Peer, STREAM, Stream, literal};
 use super::{Mariadb, PollDeadline, REPLAY_WAIT};
-use crate::databases::server::{Context, DriverResult, FollowAbility};
+use crate::databases::DriverResult;
+use crate::databases::server::{Context, FollowAbility};
 
 /// The errors of the receiving thread: the source lacks the requested log; the account is locked.
 const LOG_IS_GONE: u64 = 1236;

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use super::Mariadb;
 use super::copy::PLACEHOLDER;
 use super::files::{Files, Settings, objection};
-use crate::databases::server::{Context, DriverResult, local_setting};
+use crate::databases::DriverResult;
+use crate::databases::server::{Context, local_setting};
 
 const SURVEY_EVERY: Duration = Duration::from_secs(15);
 

@@ -8,8 +8,8 @@ use shared::status::ServerVersion;
 use super::accounts::ADMINISTRATOR;
 use super::files::{Files, line};
 use super::{Mariadb, REPLAY_WAIT};
-use crate::databases::server::{Context, DriverResult};
-use crate::databases::unit;
+use crate::databases::server::Context;
+use crate::databases::{DriverResult, unit};
 
 /// In the data folder: the release that has created or upgraded the system tables. Before 11.0, it has the second name.
 const RECORDS: [&str; 2] = ["mariadb_upgrade_info", "mysql_upgrade_info"];

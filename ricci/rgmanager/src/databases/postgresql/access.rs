@@ -3,7 +3,8 @@
 
 use super::files::Files;
 use super::{ANSWER_WAIT, Postgresql, settings};
-use crate::databases::server::{Context, DriverResult};
+use crate::databases::DriverResult;
+use crate::databases::server::Context;
 
 const IN_FORCE: &str = "pg_hba.conf";
 /// All rules, whether the server accepts them or not.

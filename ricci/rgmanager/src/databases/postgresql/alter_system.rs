@@ -10,9 +10,9 @@ use shared::status::LocalSetting;
 
 use super::files::{Files, word};
 use super::settings;
-use crate::databases::folder;
-use crate::databases::server::{DriverResult, local_setting};
+use crate::databases::server::local_setting;
 use crate::databases::unit::COMMAND_WAIT;
+use crate::databases::{DriverResult, folder};
 
 pub(super) const AUTO_CONF: &str = "postgresql.auto.conf";
 /// In the data folder: the lines that the file had when the database was added.

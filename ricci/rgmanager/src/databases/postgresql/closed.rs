@@ -11,13 +11,13 @@ use engine::database::Position;
 use node::databases::entries;
 use rustix::process::{Pid, Signal};
 
-use super::Postgresql;
 use super::files::{Files, word};
-use super::history;
 use super::session::lsn;
 use super::settings::ConfiguredRole;
 use super::source::WRITE_WAIT;
-use crate::databases::server::{DriverResult, ServerObservation, State};
+use super::{Postgresql, history};
+use crate::databases::DriverResult;
+use crate::databases::server::{ServerObservation, State};
 
 /// A replay that sleeps for this long has reached the end of the log.
 const IDLE: Duration = Duration::from_secs(1);

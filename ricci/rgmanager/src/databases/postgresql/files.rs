@@ -10,8 +10,9 @@ use shared::conf::database::Database;
 use super::history;
 use super::session::lsn;
 use super::settings::{self, ConfiguredRole, REPLICATOR, Sources};
+use crate::databases::DriverResult;
 use crate::databases::folder::{self, text};
-use crate::databases::server::{Context, DriverResult, run_folder};
+use crate::databases::server::{Context, run_folder};
 use crate::databases::unit::{self, Account, COMMAND_WAIT};
 
 /// In the data folder: the configuration that Debian keeps in /etc, where no copy would get it.

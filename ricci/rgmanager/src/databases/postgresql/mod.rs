@@ -41,10 +41,8 @@ use self::session::{Row, Session};
 use self::settings::{ConfiguredRole, REPLICATOR};
 use self::source::{PROMOTIONS, WRITE_WAIT};
 use super::folder::{self, Folder, text};
-use super::server::{
-    ANSWER_WAIT, Context, DriverResult, FollowAbility, Server, ServerObservation, StandbyProgress, State,
-};
-use super::unit;
+use super::server::{ANSWER_WAIT, Context, FollowAbility, Server, ServerObservation, StandbyProgress, State};
+use super::{DriverResult, unit};
 
 /// For replaying the log.
 const REPLAY_WAIT: Duration = Duration::from_secs(6 * 3600);

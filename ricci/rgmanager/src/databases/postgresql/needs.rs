@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::files::{Files, word};
 use super::writers;
+use crate::databases::DriverResult;
 use crate::databases::reporter::Reporter;
-use crate::databases::server::DriverResult;
 use crate::databases::unit::COMMAND_WAIT;
 
 /// The pause between two surveys, and what each database adds to it.

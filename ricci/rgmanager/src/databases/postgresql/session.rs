@@ -10,8 +10,8 @@ use postgres_protocol::message::frontend;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
+use crate::databases::DriverResult;
 use crate::databases::folder::text;
-use crate::databases::server::DriverResult;
 
 /// Whatever the administrator has set, this session never waits for a standby, never times out and logs no password.
 const PARAMETERS: [(&str, &str); 13] = [

@@ -11,8 +11,8 @@ use tokio::time::sleep;
 use super::files::Files;
 use super::settings::{ConfiguredRole, REPLICATOR};
 use super::{ANSWER_WAIT, Postgresql};
-use crate::databases::server::{Context, DriverResult};
-use crate::databases::unit;
+use crate::databases::server::Context;
+use crate::databases::{DriverResult, unit};
 
 /// How long the client of a sender may take to confirm the last record.
 const LAST_RECORD_WAIT: Duration = Duration::from_millis(500);

@@ -13,8 +13,8 @@ use shared::ids::NodeName;
 use super::files::{Files, word};
 use super::history::{self, History, SourceReport};
 use super::settings::{self, REPLICATOR};
-use crate::databases::server::{Context, DriverResult};
-use crate::databases::{folder, tablespaces};
+use crate::databases::server::Context;
+use crate::databases::{DriverResult, folder, tablespaces};
 
 const QUERY_WAIT: Duration = Duration::from_secs(20);
 /// For a checkpoint, and for saving log files.

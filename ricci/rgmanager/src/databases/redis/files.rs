@@ -15,8 +15,9 @@ use tokio::sync::Mutex;
 
 use super::position::{PositionRecord, ServerInfo, TITLE};
 use super::settings::{self, ADMINISTRATOR, Logins, REPLICATOR, Tls};
+use crate::databases::DriverResult;
 use crate::databases::folder::text;
-use crate::databases::server::{Context, DriverResult, run_folder};
+use crate::databases::server::{Context, run_folder};
 use crate::databases::unit::{self, Account, COMMAND_WAIT};
 
 /// In the data folder.

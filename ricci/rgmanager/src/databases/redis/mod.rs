@@ -23,8 +23,8 @@ use self::files::{Files, RECORD, write_record};
 use self::position::{PositionRecord, ServerInfo, TITLE, TermRecord};
 use self::settings::{ADMINISTRATOR, Logins, NOBODY, REPLICATOR};
 use super::folder::{self, Folder, text};
-use super::server::{ANSWER_WAIT, Context, DriverResult, FollowAbility, Server, ServerObservation, State};
-use super::unit;
+use super::server::{ANSWER_WAIT, Context, FollowAbility, Server, ServerObservation, State};
+use super::{DriverResult, unit};
 
 /// For loading or saving all data.
 const LOAD_WAIT: Duration = Duration::from_secs(6 * 3600);

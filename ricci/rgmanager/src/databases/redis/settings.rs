@@ -9,7 +9,8 @@ use std::path::Path;
 use aws_lc_rs::pbkdf2;
 use sha2::{Digest as _, Sha256};
 
-use crate::databases::server::{Context, DriverResult};
+use crate::databases::DriverResult;
+use crate::databases::server::Context;
 
 /// The user of this daemon. Its password is new at each start of the server, and stays on the node.
 pub(super) const ADMINISTRATOR: &str = "rgmanager";

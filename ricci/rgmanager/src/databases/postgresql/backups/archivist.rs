@@ -11,18 +11,19 @@ use shared::conf::backup::{PREFIX, Schedule};
 use shared::conf::database::Database;
 use shared::ids::Time;
 use shared::status::{BackupFailure, BackupStatus};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
+use super::archiver_status::ask_archiver;
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
 use super::records::{RestoreTestRecord, VERDICT};
 use super::{CONFIG, REQUEST, SURVEY_REQUEST, Task, now};
 use crate::databases::postgresql::files::Files;
-use crate::databases::postgresql::session::{Row, Session};
-use crate::databases::postgresql::{ANSWER_WAIT, history, open};
+use crate::databases::postgresql::history;
+use crate::databases::postgresql::session::Row;
 use crate::databases::reporter::Reporter;
-use crate::databases::server::{Context, DriverResult};
-use crate::databases::{folder, unit};
+use crate::databases::server::Context;
+use crate::databases::{DriverResult, folder, unit};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// Between two readings of the whole repository, and the same while something is wrong with it.
@@ -43,18 +44,6 @@ const FULL_EVERY_MS: u64 = (7 * 24 - 1) * HOUR_MS;
 const PERIODS_MAX: usize = 8;
 /// Between two looks for the result of a test restore on another node.
 const VERDICT_EVERY: Duration = Duration::from_secs(20);
-
-/// Whether the server archives, whether its last attempt has failed, the last write to the last archived file, the
-/// timeline, the system identifier, the number of standbys, the last archived file, and the size of a file.
-const ARCHIVER: &str = "select current_setting('archive_mode') <> 'off', \
-        last_failed_time > coalesce(last_archived_time, 'epoch'), \
-        case when length(last_archived_wal) = 24 then \
-            (extract(epoch from (pg_stat_file('pg_wal/' || last_archived_wal, true)).modification) * 1000)::bigint end, \
-        ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::bigint, \
-        (select system_identifier from pg_control_system()), \
-        (select count(*) from pg_stat_replication where usename = 'rgmanager_replication'), \
-        last_archived_wal, pg_size_bytes(current_setting('wal_segment_size')) \
-    from pg_stat_archiver";
 
 /// Ends its work when it is dropped.
 pub(in crate::databases::postgresql) struct BackupScheduler {
@@ -116,22 +105,6 @@ impl Drop for BackupScheduler {
         self.reporter
             .note(|figures| figures.backup.iter_mut().for_each(|it| (it.running_since, it.percent) = (None, None)));
     }
-}
-
-/// What the primary reports about its archiver.
-pub(super) async fn ask_archiver(session: &mut Option<Session>, files: &Files) -> DriverResult<Row> {
-    let kept = session.take();
-    let asked = async {
-        let mut session = match kept {
-            Some(session) => session,
-            None => open(files, false).await?,
-        };
-        let row = session.query(ARCHIVER).await?.pop().unwrap_or_default();
-        Ok::<_, String>((session, row))
-    };
-    let (kept, row) = timeout(ANSWER_WAIT, asked).await.map_err(|_| "PostgreSQL does not respond")??;
-    *session = Some(kept);
-    Ok(row)
 }
 
 /// Reads the repository of a primary, and fills its holes. `archiver` is the result of `ask_archiver`.

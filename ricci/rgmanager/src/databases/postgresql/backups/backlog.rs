@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use shared::conf::database::Database;
 
 use super::pgbackrest::Pgbackrest;
+use crate::databases::DriverResult;
 use crate::databases::folder::{self, text};
 use crate::databases::postgresql::files::Files;
 use crate::databases::postgresql::history;
 use crate::databases::postgresql::settings::ConfiguredRole;
-use crate::databases::server::DriverResult;
 
 /// With less free space, the server may fail to start or to end its recovery.
 const CRAMPED_BYTES: u64 = 256 << 20;

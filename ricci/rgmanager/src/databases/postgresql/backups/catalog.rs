@@ -11,9 +11,9 @@ use shared::ids::Time;
 use shared::status::{RestorablePeriod, StoredBackup};
 
 use super::records::{self, RestoreTestRecord};
+use crate::databases::DriverResult;
 use crate::databases::postgresql::history;
 use crate::databases::postgresql::session::lsn;
-use crate::databases::server::DriverResult;
 
 /// The default first.
 const SEGMENT_MB: [u64; 11] = [16, 1, 2, 4, 8, 32, 64, 128, 256, 512, 1024];

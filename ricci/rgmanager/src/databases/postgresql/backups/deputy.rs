@@ -12,8 +12,9 @@ use super::pgbackrest::Pgbackrest;
 use super::recovery::Recovery;
 use super::scratch::ScratchPurpose;
 use super::{CONFIG, Task, now};
+use crate::databases::DriverResult;
 use crate::databases::postgresql::files::Files;
-use crate::databases::server::{Context, DriverResult};
+use crate::databases::server::Context;
 
 /// A new primary first fills the holes that its predecessor has left.
 const FIRST_WAIT: Duration = Duration::from_secs(40);

@@ -5,7 +5,7 @@ use shared::ids::Time;
 
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
-use crate::databases::server::DriverResult;
+use crate::databases::DriverResult;
 
 const DAY_MS: u64 = 86_400_000;
 

@@ -6,7 +6,7 @@ use shared::ids::Time;
 
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
-use crate::databases::server::DriverResult;
+use crate::databases::DriverResult;
 
 /// Gets the WAL file `$1` with the words after it, and prints the time of its last commit. `$0` is `pg_waldump`.
 const LAST_COMMIT: &str = "set -e; name=$1; shift; test -x \"$0\"; \

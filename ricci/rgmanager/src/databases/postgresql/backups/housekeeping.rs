@@ -11,10 +11,10 @@ use tokio::time::sleep;
 use super::pgbackrest::Pgbackrest;
 use super::scratch::ScratchPurpose;
 use super::{CONFIG, Task, backlog};
-use crate::databases::folder;
 use crate::databases::postgresql::files::Files;
 use crate::databases::reporter::Reporter;
-use crate::databases::server::{Context, DriverResult};
+use crate::databases::server::Context;
+use crate::databases::{DriverResult, folder};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 const ARCHIVE_EVERY: Duration = Duration::from_secs(5);

@@ -1,6 +1,7 @@
 //! Backups and restores with pgBackRest (architecture.md#backups). rgmanager runs the `archivist` beside the primary;
 //! ricci does the `work` that procedures request. This file has what the driver does for them.
 
+mod archiver_status;
 mod archivist;
 mod backlog;
 mod catalog;
@@ -33,7 +34,8 @@ use self::pgbackrest::Pgbackrest;
 pub use self::work::{BackupRequest, BackupWork};
 use super::files::{Files, word};
 use super::{Postgresql, history, settings};
-use crate::databases::server::{Context, DriverResult};
+use crate::databases::DriverResult;
+use crate::databases::server::Context;
 
 /// In the folder of generated files: the configuration of pgBackRest, and the time of the last request for a backup.
 const CONFIG: &str = "pgbackrest.conf";

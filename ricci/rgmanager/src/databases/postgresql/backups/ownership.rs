@@ -11,8 +11,7 @@ use shared::conf::backup::Backup;
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
 use super::records::writer_lineage;
-use crate::databases::folder;
-use crate::databases::server::DriverResult;
+use crate::databases::{DriverResult, folder};
 
 fn permit_name(backup: &Backup, data: &Path) -> String {
     let repository = shared::conf::digest(&backup.repository.identity());

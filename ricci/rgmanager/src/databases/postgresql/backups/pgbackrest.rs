@@ -12,11 +12,11 @@ use shared::conf::database::Database;
 use shared::conf::sealed::referred;
 
 use super::catalog::Archive;
+use crate::databases::DriverResult;
 use crate::databases::folder::text;
 use crate::databases::postgresql::files::{Files, word};
 use crate::databases::postgresql::open;
 use crate::databases::postgresql::source::WRITE_WAIT;
-use crate::databases::server::DriverResult;
 use crate::databases::unit::COMMAND_WAIT;
 
 const PROGRAM: &str = "pgbackrest";

@@ -9,13 +9,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use shared::ids::{NodeName, Time};
 
-use super::archivist::ask_archiver;
+use super::archiver_status::ask_archiver;
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
 use super::{CONFIG, Task, now};
+use crate::databases::DriverResult;
 use crate::databases::folder::{self, text};
 use crate::databases::postgresql::files::Files;
-use crate::databases::server::{Context, DriverResult};
+use crate::databases::server::Context;
 
 pub(super) const PREFIX: &str = "rgmanager-";
 pub(super) const VERDICT: &str = "rgmanager-test.json";

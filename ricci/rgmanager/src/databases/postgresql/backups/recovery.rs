@@ -16,11 +16,11 @@ use super::catalog::{Archive, LocatedBackup, TimelinePath};
 use super::pgbackrest::Pgbackrest;
 use super::replay::{ENDS_EARLY, Goal};
 use super::scratch::{ScratchPurpose, UNFINISHED};
+use crate::databases::DriverResult;
 use crate::databases::folder::{self, RELEASED, text};
 use crate::databases::postgresql::alter_system::AUTO_CONF;
 use crate::databases::postgresql::files::{Files, word};
 use crate::databases::postgresql::{SLOW_POLL, history, settings};
-use crate::databases::server::DriverResult;
 use crate::databases::unit::COMMAND_WAIT;
 
 /// In a folder that is complete or paused: its `RestoreState`.

@@ -22,9 +22,8 @@ use crate::databases::postgresql::session::{Session, lsn};
 use crate::databases::postgresql::settings::{self, line};
 use crate::databases::postgresql::source::WRITE_WAIT;
 use crate::databases::postgresql::{SLOW_POLL, history, verifier};
-use crate::databases::server::DriverResult;
 use crate::databases::unit::{COMMAND_WAIT, SILENCE_MAX};
-use crate::databases::{folder, tablespaces};
+use crate::databases::{DriverResult, folder, tablespaces};
 
 const QUERY_WAIT: Duration = Duration::from_secs(600);
 

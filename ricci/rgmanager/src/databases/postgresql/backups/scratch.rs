@@ -16,8 +16,7 @@ use crate::databases::folder::{self, RELEASED, RESTORED_SUFFIX, text};
 use crate::databases::postgresql::SLOW_POLL;
 use crate::databases::postgresql::files::{Files, word};
 use crate::databases::postgresql::settings::ConfiguredRole;
-use crate::databases::server::DriverResult;
-use crate::databases::{disk, unit};
+use crate::databases::{DriverResult, disk, unit};
 
 /// No restore takes this space from the copy.
 const RESERVE_BYTES: u64 = 256 << 20;

@@ -14,9 +14,9 @@ use super::now;
 use super::records::{RestoreTestRecord, VERDICT};
 use super::recovery::{Recovery, RestoreState};
 use super::scratch::ScratchPurpose;
+use crate::databases::DriverResult;
 use crate::databases::folder::text;
 use crate::databases::postgresql::files::{Files, word};
-use crate::databases::server::DriverResult;
 
 /// Beside the data: the last `LastRestoreTest`.
 const TESTED: &str = "tested";

@@ -18,16 +18,17 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use super::archivist::{ask_archiver, survey};
+use super::archiver_status::ask_archiver;
+use super::archivist::survey;
 use super::pgbackrest::Pgbackrest;
 use super::recovery::{Recovery, RestoreState};
 use super::scratch::ScratchPurpose;
 use super::{CONFIG, REQUEST, SURVEY_REQUEST, now};
+use crate::databases::DriverResult;
 use crate::databases::folder::{self, text};
 use crate::databases::postgresql::files::{Files, word};
 use crate::databases::postgresql::session::Row;
 use crate::databases::postgresql::{ANSWER_WAIT, SLOW_POLL, open};
-use crate::databases::server::DriverResult;
 use crate::databases::unit::is_selinux_enforcing;
 
 /// How long a call waits for the end of its work.

@@ -3,15 +3,10 @@
 
 #![allow(dead_code, unreachable_pub, reason = "shared by tests and an example, each of which uses only a part")]
 
-#[path = "fake_applications.rs"]
 pub mod applications;
-#[path = "fake_databases.rs"]
 pub mod databases;
-#[path = "fake_files.rs"]
 mod files;
-#[path = "fake_support.rs"]
 pub mod support;
-#[path = "fake_witness.rs"]
 pub mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -854,7 +849,7 @@ async fn only_paired(
 }
 
 async fn pacemaker_files() -> Json<PacemakerFiles> {
-    let cib_xml = include_str!("../../../shared/imports/tests/fixtures/pacemaker/shop.xml").into();
+    let cib_xml = include_str!("../../../../shared/imports/tests/fixtures/pacemaker/shop.xml").into();
     Json(PacemakerFiles { cib_xml, corosync_conf: String::new() })
 }
 
