@@ -8,10 +8,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::conf::services::databases::Database;
+use model::ids::{NodeId, NodeName};
+use model::status::CopyFigures;
 use serde::{Deserialize, Serialize};
-use shared::conf::database::Database;
-use shared::ids::{NodeId, NodeName};
-use shared::status::CopyFigures;
 
 /// Identifies a job on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

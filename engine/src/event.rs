@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::attributes::AttributeChange;
+use model::conf::cluster::watchdog::CorosyncTimes;
+use model::conf::finding::Finding;
+use model::conf::types::{FenceInstance, FenceMethod, Resource, Service};
+use model::control_socket::PutConfResult;
+use model::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ResourceName, ServiceName, Time};
+use model::sentence::Sentence;
+use model::status::{Answer, Fact, FenceDeviceRun, Outcome, Request, TargetStatus};
 use serde::{Deserialize, Serialize};
-use shared::attributes::AttributeChange;
-use shared::conf::finding::Finding;
-use shared::conf::model::{FenceInstance, FenceMethod, Resource, Service};
-use shared::conf::watchdog::CorosyncTimes;
-use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ResourceName, ServiceName, Time};
-use shared::sentence::Sentence;
-use shared::socket::PutConfResult;
-use shared::status::{Answer, Fact, FenceDeviceRun, Outcome, Request, TargetStatus};
 
 use crate::database::{Job, JobId, Observation, SavedRoster};
 use crate::message::Message;

@@ -6,17 +6,17 @@
 //! history a decision may belong. Rule 7 protects the configuration, rule 8 disks and addresses, rule 9 the
 //! commits of replicated databases.
 
-use shared::conf::model::Conf;
-use shared::feature::Feature;
-use shared::ids::NodeId;
-use shared::status::Command;
-use shared::text::ServiceState;
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::NodeId;
+use model::rhel6_text::ServiceState;
+use model::status::Command;
 
 use crate::database::Condition;
 use crate::message::{Decision, DecisionMessage, RosterChange};
+use crate::state::databases::replication::Replication;
 use crate::state::record::ServiceRecord;
 use crate::state::replicated::ReplicatedState;
-use crate::state::replication::Replication;
 use crate::state::rivals;
 use crate::types::AfterStop;
 

@@ -39,23 +39,23 @@ pub use message::{
     Message, PartRemedy, Partition, Rejoin, ReplicaMessage, Report, ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES,
     StateTag, WIRE,
 };
+pub use model::feature::PROTOCOL;
 pub use policy::fencing::{GRACE_MS, HEAD_START_MS, NO_LINK_WAIT_MS, RESTART_GRACE_MS};
 pub use policy::next::{NextStep, PrimaryObstacle, Wait};
 pub use report::adoption::forecast_adoption;
 pub use report::survival::FailoverPrediction;
 pub use report::why;
 pub use runner::checks::CHECK_INTERVAL_MS;
-pub use shared::feature::PROTOCOL;
 pub use state::copies::{Copies, CopyState, Preparation, PreparationStep};
-pub use state::doubts::MethodSkipReason;
-pub use state::guests::GuestAnswers;
-pub use state::losses::{FenceConfirmation, LostNode};
+pub use state::databases::replication::{CopyReport, JobPurpose, PrimaryVacancy, Promotion, Replication};
+pub use state::fencing::doubts::MethodSkipReason;
+pub use state::fencing::guests::GuestAnswers;
+pub use state::fencing::losses::{FenceConfirmation, LostNode};
+pub use state::fencing::watchdogs::WatchdogPromise;
 pub use state::placement;
 pub use state::record::{ActiveRequest, ServiceRecord};
 pub use state::replicated::{ConfConflict, Member, Offer, ReplicatedState, RequestRecord, StoredConf};
-pub use state::replication::{CopyReport, JobPurpose, PrimaryVacancy, Promotion, Replication};
 pub use state::services::Services;
-pub use state::watchdogs::WatchdogPromise;
 pub use types::{
     AfterStop, Branch, ChangeId, Claim, ConfText, Doubt, DoubtCause, Doubts, GuestPower, Incarnation, Intent, Intents,
     MethodAttempt, MethodFinding, Proof, Proofs, ViewTag, WatchdogDevice,

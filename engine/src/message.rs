@@ -5,19 +5,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::attributes::AttributeChange;
+use model::feature::Feature;
+use model::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, RequestId, ResourceName, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{Failure, FenceConfirmationKind, FenceDeviceRun, Reason, Request, ResourceStatus, TargetStatus};
 use serde::{Deserialize, Serialize};
-use shared::attributes::AttributeChange;
-use shared::feature::Feature;
-use shared::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, RequestId, ResourceName, ServiceName, Time};
-use shared::status::{Failure, FenceConfirmationKind, FenceDeviceRun, Reason, Request, ResourceStatus, TargetStatus};
-use shared::text::ServiceState;
 
 use crate::database::{Roster, RosterVersion, SavedRoster};
 use crate::state::copies::CopyState;
-use crate::state::leftovers::Leftover;
+use crate::state::databases::replication::CopyReport;
+use crate::state::fencing::watchdogs::WatchdogPromise;
+use crate::state::removed_resources::Leftover;
 use crate::state::replicated::ReplicatedState;
-use crate::state::replication::CopyReport;
-use crate::state::watchdogs::WatchdogPromise;
 use crate::types::{
     AfterStop, Branch, ChangeId, Claim, ConfText, GuestPower, Incarnation, Intents, MethodAttempt, MethodFinding,
     ViewTag,

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::attributes::PersistentAttributes;
+use model::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, ServiceName, Time};
+use model::status::FenceVerdict;
 use serde::{Deserialize, Serialize};
-use shared::attributes::PersistentAttributes;
-use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, ServiceName, Time};
-use shared::status::FenceVerdict;
 
 /// Identifies one run of a daemon; chosen at random by the driver at start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

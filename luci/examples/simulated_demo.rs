@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use axum_server::tls_rustls::RustlsConfig;
-use backend::app::login::hash_password;
-use backend::repo::users::Role;
+use backend::app::accounts::login::hash_password;
+use backend::repo::accounts::users::Role;
 use backend::tls::{self, Purpose};
 use luci::server;
 use tokio::signal::unix::{SignalKind, signal};

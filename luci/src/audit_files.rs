@@ -8,11 +8,11 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use backend::repo::Repo;
-use backend::repo::audit::{AuditEntry, NewAudit};
-use backend::repo::audit_files::AuditFile;
+use backend::repo::history::audit::{AuditEntry, NewAudit};
+use backend::repo::history::audit_files::AuditFile;
 use backend::{clock, tokens};
+use model::sentence;
 use sha2::{Digest as _, Sha256};
-use shared::sentence;
 
 use crate::state_folder::make_folder;
 

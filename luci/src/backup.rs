@@ -11,7 +11,7 @@ use backend::repo::Repo;
 use backend::tokens;
 use sha2::{Digest as _, Sha256};
 
-use crate::settings::Store;
+use crate::options::Store;
 use crate::state_folder::{DATABASE, SET_ASIDE, StateLock, create_private, give_to_owner_of, make_folder, open_repo};
 
 /// SQLite's auxiliary files.

@@ -37,7 +37,7 @@ fn first_kept(days: u32) -> Option<i64> {
 
 async fn remove_history(app: &App, state_dir: &Path, before: i64) {
     if let Err(error) = remove_older(app, before).await {
-        tracing::warn!(error = shared::chain(&error), "cannot remove old history");
+        tracing::warn!(error = model::chain(&error), "cannot remove old history");
     }
     let state_dir = state_dir.to_owned();
     let folders = tokio::task::spawn_blocking(move || remove_folders(&state_dir, before)).await;

@@ -7,11 +7,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use backend::app::login::{check_password, check_user_name, hash_password};
-use backend::repo::users::Role;
+use backend::app::accounts::login::{check_password, check_user_name, hash_password};
+use backend::repo::accounts::users::Role;
 use clap::Parser as _;
 use journal::JournalLine;
-use luci::settings::{Cli, Store, UserVerb, Verb};
+use luci::options::{Cli, Store, UserVerb, Verb};
 use luci::{backup, server, state_folder};
 use tracing_subscriber::EnvFilter;
 

@@ -4,16 +4,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use backend::app::checks::Checks;
-use backend::app::fence_tests::{MethodStanding, MethodTestStatus};
+use backend::app::fencing::fence_tests::{MethodStanding, MethodTestStatus};
+use backend::app::health::checks::Checks;
 use backend::incidents::{Incident, Outage, Phase};
 use backend::watcher::Snapshot;
 use management::formats::openmetrics::{Metrics, NODE_STATES, SERVICE_STATES, UNKNOWN, flag, seconds};
-use management::judgement::checks::Check;
-use management::judgement::health::{Health, ProblemKind, Severity, is_down};
-use management::setup::databases::words;
-use shared::conf::model::Conf;
-use shared::status::{
+use management::health::checks::Check;
+use management::health::{Health, ProblemKind, Severity, is_down};
+use management::setup::databases::state_text;
+use model::conf::types::Conf;
+use model::status::{
     ClientCheckState, ClientCheckStatus, ClusterStatus, CopyStatus, DatabaseStatus, FolderProtection, FolderState,
     FolderStatus, NodeStatus, Protection, ServiceStatus,
 };
@@ -252,7 +252,7 @@ fn database_families(text: &mut Text<'_>) {
     }
     text.out.family("ha_database_copy_role", "1 for the current role of the copy of a database on a node.");
     for &(cluster, service, node, copy) in &copies {
-        for (of, role) in words::ROLES.map(|(role, key)| (Some(role), key)).into_iter().chain([(None, UNKNOWN)]) {
+        for (of, role) in state_text::ROLES.map(|(role, key)| (Some(role), key)).into_iter().chain([(None, UNKNOWN)]) {
             let labels = [("cluster", cluster), ("service", service), ("node", node), ("role", role)];
             text.out.sample(&labels, flag(Some(copy.map(|copy| copy.role) == of)));
         }
@@ -312,7 +312,7 @@ fn folder_families(text: &mut Text<'_>) {
 
 /// Only databases with backups have samples.
 fn backup_families(text: &mut Text<'_>) {
-    fn time(at: shared::ids::Time) -> f64 {
+    fn time(at: model::ids::Time) -> f64 {
         at.0 as f64 / 1e3
     }
     let mut family = |name: &'static str, help: &str, value: fn(&DatabaseStatus) -> Option<f64>| {

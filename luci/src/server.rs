@@ -8,7 +8,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use axum_server::Handle;
 use axum_server::tls_rustls::{RustlsAcceptor, RustlsConfig};
-use backend::app::{App, login};
+use backend::app::App;
+use backend::app::accounts::login;
 use backend::machine;
 use backend::resume::resume;
 use backend::ricci_client::RicciClients;
@@ -17,7 +18,7 @@ use hyper_util::rt::TokioTimer;
 
 use crate::connections::{ConnectionLimiter, Limits};
 use crate::http;
-use crate::settings::{ServeOptions, Store};
+use crate::options::{ServeOptions, Store};
 use crate::state_folder::{self, StateLock, open_repo};
 
 /// Timeout for receiving request headers, and idle timeout of HTTP/1 connections.

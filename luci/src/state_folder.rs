@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context as _, bail};
 use backend::repo::Repo;
 
-use crate::settings::Store;
+use crate::options::Store;
 
 /// Name of the database in the state folder and in a backup.
 pub const DATABASE: &str = "luci.db";

@@ -2,9 +2,10 @@
 
 use anyhow::Result;
 
-use crate::build::{Build, Profile};
-use crate::image::{self, Suite};
-use crate::{deb, packages, run};
+use crate::hosts::image::{self, Suite};
+use crate::packaging::build::{Build, Profile};
+use crate::packaging::deb;
+use crate::{packages, run};
 
 /// Options of `cargo xtask demo`.
 #[derive(clap::Args)]

@@ -4,51 +4,29 @@
 
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command line program")]
 
-mod axe;
-mod build;
-mod check;
-mod citations;
-mod coverage;
-mod deb;
+mod checks;
 mod demo;
-mod fuzz;
 mod gate;
-mod image;
-mod install;
-mod kernel;
-mod layers;
+mod hosts;
 #[path = "../../ricci/node/libraries.rs"]
 mod libraries;
-mod licences;
-mod load;
-mod long_run;
 #[path = "../../tests/lab/src/not_begun.rs"]
 mod not_begun;
 mod packages;
-mod programs;
+mod packaging;
 mod progress;
 mod python;
 mod release;
-mod releases;
-mod rpm;
 mod run;
-mod scratch;
-mod selection;
-mod shell;
-mod sources;
-mod stories;
-mod tally;
-mod templates;
-mod test;
-mod tidy;
+mod testing;
 
 use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result, ensure};
-use build::{ARCHITECTURES, Build, Profile};
 use clap::{Parser, Subcommand};
-use image::Suite;
-use scratch::Scratch;
+use hosts::image::Suite;
+use packaging::build::{ARCHITECTURES, Build, Profile};
+use testing::scratch::Scratch;
 
 #[derive(Parser)]
 #[command(name = "cargo xtask", about = "Build and test commands")]
@@ -72,9 +50,9 @@ enum Task {
     /// Take the pictures of the documents from the running product (root, Chromium).
     Pictures,
     /// Run the quick tests and, as root, the main story on hosts.
-    Test(selection::Selection),
+    Test(testing::selection::Selection),
     /// Run new seeds of the simulator and of chaos, and the tests on hosts that have waited longest (root).
-    LongRun(long_run::Options),
+    LongRun(testing::long_run::Options),
     /// Check formatting, lints, documentation and project conventions; does not need root.
     Check,
     /// Check only the project conventions: dependency table, module docs, leftovers.
@@ -87,7 +65,7 @@ enum Task {
     /// Measure the engine's line and branch coverage by scenarios and simulation; fails below 95 %.
     Coverage,
     /// Fuzz every parser with libFuzzer: `--minutes N` for each; names select some.
-    Fuzz(fuzz::Selection),
+    Fuzz(testing::fuzz::Selection),
     /// Build the Debian image for lab hosts, with our packages installed; commands that use hosts do this first (root).
     Image,
     /// Build the earlier releases, for the tests of mixed clusters and upgrades.
@@ -125,13 +103,13 @@ enum Task {
     /// Install the files of a package on this machine, without a package manager (root).
     Install {
         #[command(flatten)]
-        part: install::Part,
+        part: packaging::install::Part,
         /// Compile nothing, and take the programs from this folder, such as ~/.cargo/bin.
         #[arg(long)]
         programs: Option<std::path::PathBuf>,
     },
     /// Stop and remove what `install` has installed; data and cluster.conf stay (root).
-    Uninstall(install::Part),
+    Uninstall(packaging::install::Part),
     /// Add this commit to a folder for a web server: signed apt and dnf repositories, checksums, notes, the manual.
     Release(release::Options),
     /// Run a benchmark: `failover`, `relocate`, `detect`, `services`, `database`, `application`, `folder`, `commands`,
@@ -162,25 +140,27 @@ fn run_task() -> Result<()> {
         Task::Setup => setup(),
         Task::Demo(options) => demo::start(debian, &options),
         Task::Pictures => demo::pictures(debian),
-        Task::Test(selection) => test::everything(debian, profile, &selection),
-        Task::LongRun(options) => long_run::everything(debian, profile, &options),
-        Task::Check => check::everything(),
-        Task::Tidy => tidy::everything(),
+        Task::Test(selection) => testing::test::everything(debian, profile, &selection),
+        Task::LongRun(options) => testing::long_run::everything(debian, profile, &options),
+        Task::Check => checks::all::everything(),
+        Task::Tidy => checks::tidy::everything(),
         Task::Sim { arguments } => sim(&arguments),
-        Task::Coverage => coverage::everything(),
-        Task::Fuzz(selection) => fuzz::everything(&selection),
-        Task::Image => image::build(debian, profile),
+        Task::Coverage => testing::coverage::everything(),
+        Task::Fuzz(selection) => testing::fuzz::everything(&selection),
+        Task::Image => hosts::image::build(debian, profile),
         Task::Lab { kernel: true, arguments } => kernel_tests(debian, profile, &arguments),
         Task::Lab { arguments, .. } => lab(debian, profile, &arguments),
-        Task::Releases => releases::build(),
+        Task::Releases => hosts::earlier_releases::build(),
         Task::Chaos { arguments } => chaos(debian, profile, &arguments),
         Task::Browser { arguments } => browser(debian, profile, &arguments),
         Task::Package { debug, rpm, architecture } => {
             let build = Build::compile(if debug { Profile::Dev } else { Profile::Dist }, architecture.as_deref())?;
-            if rpm { rpm::everything(&build) } else { deb::everything(&build) }
+            if rpm { packaging::rpm::everything(&build) } else { packaging::deb::everything(&build) }
         }
-        Task::Install { part, programs } => install::install(&part, programs.map(|folder| started_in.join(folder))),
-        Task::Uninstall(part) => install::uninstall(&part),
+        Task::Install { part, programs } => {
+            packaging::install::install(&part, programs.map(|folder| started_in.join(folder)))
+        }
+        Task::Uninstall(part) => packaging::install::uninstall(&part),
         Task::Release(options) => release::everything(&options, &started_in),
         Task::Bench { debug, what, arguments } => bench(debian, debug, &what, &arguments),
     }
@@ -188,15 +168,15 @@ fn run_task() -> Result<()> {
 
 fn setup() -> Result<()> {
     packages::install(packages::EVERYTHING)?;
-    axe::fetch()
+    testing::axe::fetch()
 }
 
 fn chaos(debian: Suite, profile: Profile, arguments: &[String]) -> Result<()> {
-    image::build(debian, profile)?;
+    hosts::image::build(debian, profile)?;
     let has = |option| arguments.iter().any(|word| word.split('=').next() == Some(option));
     if has("--operations") || has("--script") || has("--kernel") {
         // A script can ask for true kernels itself.
-        long_run::prepare_chaos(&deb::build(profile)?, has("--kernel") || has("--script"))?;
+        testing::long_run::prepare_chaos(&packaging::deb::build(profile)?, has("--kernel") || has("--script"))?;
     }
     run::cargo(&["build", "--workspace", "--bin", "lab", "--bin", "chaos"])?;
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
@@ -206,13 +186,13 @@ fn chaos(debian: Suite, profile: Profile, arguments: &[String]) -> Result<()> {
 fn lab(debian: Suite, profile: Profile, arguments: &[String]) -> Result<()> {
     packages::install(packages::BUILD)?;
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("release")) {
-        releases::build()?;
+        hosts::earlier_releases::build()?;
     }
     cargo_test(debian, profile, "lab", arguments)
 }
 
 fn browser(debian: Suite, profile: Profile, arguments: &[String]) -> Result<()> {
-    axe::fetch()?;
+    testing::axe::fetch()?;
     run::cargo(&["test", "--package", "luci", "--test", "it", "--", "pages::", "actions::", "building::"])?;
     cargo_test(debian, profile, "browser", arguments)
 }
@@ -226,18 +206,18 @@ fn sim(arguments: &[String]) -> Result<()> {
 
 fn cargo_test(debian: Suite, profile: Profile, package: &str, arguments: &[String]) -> Result<()> {
     packages::install(packages::EVERYTHING)?;
-    image::build(debian, profile)?;
+    hosts::image::build(debian, profile)?;
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("take") || name.contains("pacemaker")) {
-        image::build_with_rivals(debian, profile)?;
+        hosts::image::build_with_rivals(debian, profile)?;
     }
     if package == "lab"
         && (arguments.is_empty()
             || arguments.iter().any(|name| ["guest", "platform", "libvirt"].iter().any(|it| name.contains(it))))
     {
-        image::install_with_libvirt(debian, &deb::build(profile)?)?;
+        hosts::image::install_with_libvirt(debian, &packaging::deb::build(profile)?)?;
     }
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("compose") || name.contains("quadlet")) {
-        image::install_with_docker(&deb::build(profile)?)?;
+        hosts::image::install_with_docker(&packaging::deb::build(profile)?)?;
     }
     let mut words = vec!["test", "--package", package, "--test", "hosts", "--"];
     words.extend(arguments.iter().map(String::as_str));
@@ -246,16 +226,16 @@ fn cargo_test(debian: Suite, profile: Profile, package: &str, arguments: &[Strin
 
 fn kernel_tests(debian: Suite, profile: Profile, arguments: &[String]) -> Result<()> {
     packages::install(packages::EVERYTHING)?;
-    image::build(debian, profile)?;
-    kernel::build()?;
+    hosts::image::build(debian, profile)?;
+    hosts::kernel::build()?;
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("pacemaker")) {
-        kernel::make_disks(&image::build_with_rivals(debian, profile)?)?;
+        hosts::kernel::make_disks(&hosts::image::build_with_rivals(debian, profile)?)?;
     }
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("compose")) {
-        kernel::make_disks(&image::install_with_docker(&deb::build(profile)?)?)?;
+        hosts::kernel::make_disks(&hosts::image::install_with_docker(&packaging::deb::build(profile)?)?)?;
     }
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("release") || name.contains("gfs2")) {
-        releases::build()?;
+        hosts::earlier_releases::build()?;
     }
     let mut words = vec!["test", "--workspace", "--test", "kernel", "--", "--test-threads", "1"];
     words.extend(arguments.iter().map(String::as_str));
@@ -270,12 +250,12 @@ fn bench(debian: Suite, debug: bool, what: &str, arguments: &[String]) -> Result
         _ => {}
     }
     let profile = if debug { Profile::Dev } else { Profile::Optimised };
-    let image = image::build_with_rivals(debian, profile)?;
+    let image = hosts::image::build_with_rivals(debian, profile)?;
     if what == "application" {
-        image::install_with_docker(&deb::build(profile)?)?;
+        hosts::image::install_with_docker(&packaging::deb::build(profile)?)?;
     } else if what == "folder" {
-        kernel::build()?;
-        kernel::make_disks(&image)?;
+        hosts::kernel::build()?;
+        hosts::kernel::make_disks(&image)?;
     }
     // Only this benchmark times programs outside of the hosts.
     let is_optimised = what == "commands" && !debug;
@@ -298,7 +278,7 @@ fn bench(debian: Suite, debug: bool, what: &str, arguments: &[String]) -> Result
 /// luci alone under the load of a large site; its nodes are simulated, so no root is needed.
 fn bench_console(arguments: &[String]) -> Result<()> {
     packages::install(packages::BUILD)?;
-    run::command(build::dist()?.args(["--package", "luci", "--bin", "luci", "--example", "console_load"]))?;
+    run::command(packaging::build::dist()?.args(["--package", "luci", "--bin", "luci", "--example", "console_load"]))?;
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     run::program(&run::target().join("dist/examples/console_load").to_string_lossy(), &words)
 }

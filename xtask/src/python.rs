@@ -10,7 +10,7 @@ use crate::{packages, run};
 
 const TOOLS: [&str; 2] = ["ruff==0.14.0", "mypy==1.18.2"];
 const COLLECTION: &str = "packaging/ansible";
-const TRIALS: &str = "ricci/rgmanager/src/trial";
+const TRIALS: &str = "ricci/rgmanager/src/readiness/trials";
 
 pub(crate) fn check() -> Result<()> {
     let tools = install(&TOOLS, "mypy")?;

@@ -1,11 +1,11 @@
-//! Passes the attributes that agents set on this node (`shared::attributes`) to the group.
+//! Passes the attributes that agents set on this node (`model::attributes`) to the group.
 //!
 //! Agents also set attributes while the daemon probes, before it has joined. These changes are answered at once and
 //! sent before the node reports that it is ready.
 
-use shared::attributes::{AttributeChange, Attributes};
-use shared::feature::Feature;
-use shared::ids::NodeId;
+use model::attributes::{AttributeChange, Attributes};
+use model::feature::Feature;
+use model::ids::NodeId;
 
 use crate::engine::{Engine, EngineOutput};
 use crate::event::Action;

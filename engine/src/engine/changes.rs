@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use shared::ids::ServiceName;
+use model::ids::ServiceName;
 
 use crate::engine::Engine;
 use crate::engine::conditions::Conditions;

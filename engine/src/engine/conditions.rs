@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::ids::{ConfVersion, NodeId, ServiceName};
+use model::ids::{ConfVersion, NodeId, ServiceName};
 
 use crate::runner::assignment::LocalQuorum;
-use crate::state::leftovers::Leftovers;
+use crate::state::removed_resources::Leftovers;
 use crate::state::replicated::{Member, ReplicatedState};
 use crate::types::{Claim, Incarnation};
 

@@ -1,8 +1,8 @@
 //! Sends the connectivity targets of this node to the other members.
 
-use shared::feature::Feature;
-use shared::ids::Time;
-use shared::status::TargetStatus;
+use model::feature::Feature;
+use model::ids::Time;
+use model::status::TargetStatus;
 
 use crate::engine::{Engine, EngineOutput};
 use crate::message::Message;

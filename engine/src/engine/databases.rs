@@ -1,8 +1,8 @@
 //! Connects the copies of replicated databases on this node (`runner::databases`) to the group.
 
-use shared::ids::Time;
+use model::ids::Time;
 
-use crate::engine::progress::DaemonPhase;
+use crate::engine::membership::progress::DaemonPhase;
 use crate::engine::{Engine, EngineOutput};
 use crate::message::Message;
 use crate::runner::assignment::LocalQuorum;

@@ -1,13 +1,13 @@
 //! The coordinator's decisions: sent from here, and checked when they are delivered.
 
-use shared::conf::model::Conf;
-use shared::feature::Feature;
-use shared::ids::{NodeId, Time};
-use shared::placement::rules::Veto;
-use shared::sentence;
-use shared::status::{FactKind, Subject};
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::{NodeId, Time};
+use model::placement::rules::Veto;
+use model::sentence;
+use model::status::{FactKind, Subject};
 
-use crate::engine::fencing::method_of;
+use crate::engine::fencing::attempts::method_of;
 use crate::engine::{Engine, EngineOutput, HELD_BACK_MS, JoinedState};
 use crate::law::Proposal;
 use crate::message::{Decision, DecisionMessage, Message};

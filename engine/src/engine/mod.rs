@@ -4,48 +4,34 @@
 //! then the coordinator (if it is this node) makes decisions. All actions are returned in one list, in order.
 
 mod attributes;
-mod by_hand;
 mod changes;
 mod conditions;
 mod connectivity;
-mod countdown;
 mod databases;
 mod decisions;
-mod doubts;
-mod fast_detection;
 mod fencing;
-mod guests;
-mod joining;
-mod lease;
-mod leaving;
-mod long_lease;
-mod merging;
+pub(crate) mod membership;
 mod outbox;
-pub(crate) mod progress;
-mod quorum;
-mod releases;
 mod renames;
 mod requests;
-pub(crate) mod ring;
-mod timers;
-mod votes;
+mod watchdog;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use shared::attributes::AttributeChange;
-use shared::conf::model::{Conf, Service};
-use shared::feature::PROTOCOL;
-use shared::ids::{BootId, ConfDigest, NodeId, NodeName, RequestId, ServiceName, Time};
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::status::{Fact, FactKind, FactSeverity, Outcome, Request, Subject};
+use model::attributes::AttributeChange;
+use model::conf::types::{Conf, Service};
+use model::feature::PROTOCOL;
+use model::ids::{BootId, ConfDigest, NodeId, NodeName, RequestId, ServiceName, Time};
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{Fact, FactKind, FactSeverity, Outcome, Request, Subject};
 
+use self::membership::progress::{DaemonPhase, JoinProgress, LeaveProgress};
+use self::membership::ring::{QuorumRecord, QuorumReport, Ring};
+use self::watchdog::timers::{Countdown, GuestQuery, Lease};
 use crate::engine::conditions::Conditions;
 use crate::engine::outbox::Outbox;
-use crate::engine::progress::{DaemonPhase, JoinProgress, LeaveProgress};
-use crate::engine::ring::{QuorumRecord, QuorumReport, Ring};
-use crate::engine::timers::{Countdown, GuestQuery, Lease};
 use crate::event::{Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, RebootReason};
 use crate::fold::step::FoldEffects;
 use crate::hash::Fnv;
@@ -57,8 +43,8 @@ use crate::runner::assignment::{Grants, LocalQuorum, LocalReport};
 use crate::runner::databases::Databases;
 use crate::runner::local::not_running;
 use crate::runner::{Runner, ServicesToKeep};
-use crate::state::by_hand::ManualFencing;
 use crate::state::connectivity::Connectivity;
+use crate::state::fencing::fence_node::ManualFencing;
 use crate::state::replicated::{ReplicatedState, node_name};
 use crate::types::{ConfText, Incarnation, Intents, MethodFinding, ViewTag};
 
@@ -114,7 +100,7 @@ pub struct Engine {
     pub(crate) losses: BTreeMap<NodeId, LossDetection>,
     /// When a node was last found off, unless it has joined since.
     pub(crate) found_off: BTreeMap<NodeId, Time>,
-    forced_gather: Option<fast_detection::ForcedGather>,
+    forced_gather: Option<fencing::fast_detection::ForcedGather>,
     /// As of the last event; `None`: not joined, or every service must be examined.
     conditions: Option<Conditions>,
     agenda: ServiceQueue,
@@ -122,7 +108,7 @@ pub struct Engine {
     /// When the policy must run again even if no event occurs.
     plan_at: Option<Time>,
     /// Fencing attempts of this node. Kept until the state contains their result.
-    fences: BTreeMap<FenceId, fencing::OwnAttempt>,
+    fences: BTreeMap<FenceId, fencing::attempts::OwnAttempt>,
     by_hand: BTreeMap<NodeId, ManualFencing>,
     /// By node and target, until the shared state has them.
     findings: BTreeMap<(NodeId, String), (Time, MethodFinding)>,
@@ -372,9 +358,9 @@ impl Engine {
     }
 
     fn handle_booted(&mut self, conf: ConfText, started: BTreeMap<ServiceName, Vec<Service>>, out: &mut EngineOutput) {
-        let Some(compiled) = shared::conf::load_view(&conf.text) else {
+        let Some(compiled) = model::conf::load_view(&conf.text) else {
             self.stage = DaemonPhase::Ended;
-            let findings = shared::conf::load(&conf.text).findings;
+            let findings = model::conf::load(&conf.text).findings;
             out.actions.push(Action::Exit { reason: ExitReason::ConfUnusable { findings } });
             return;
         };
@@ -453,7 +439,7 @@ impl Engine {
         change(state, conf, &mut folded);
         state.note_steps(conf, &mut folded);
         self.dirty = true;
-        let switched = folded.switched.and_then(|at| Some((at, shared::conf::load_view(&state.conf.text)?)));
+        let switched = folded.switched.and_then(|at| Some((at, model::conf::load_view(&state.conf.text)?)));
         let has_switched = switched.is_some();
         if let Some((at, compiled)) = switched {
             let before = std::mem::replace(conf, Arc::new(compiled));

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use shared::conf::renames::{self, Renames};
-use shared::ids::{ServiceName, Time};
+use model::conf::changes::renames::{self, Renames};
+use model::ids::{ServiceName, Time};
 
 use crate::message::{DatabaseMessage, Message, ReportOutcome};
 

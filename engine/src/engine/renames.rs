@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use shared::conf::model::Conf;
-use shared::conf::renames::{self, Renames};
+use model::conf::changes::renames::{self, Renames};
+use model::conf::types::Conf;
 
 use crate::message::{Hello, Message};
 use crate::types::Claim;

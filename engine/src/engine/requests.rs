@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
-use shared::conf::check::data::{OLDER_DATA, check_data};
-use shared::conf::finding::{ConfLocation, Finding, Severity};
-use shared::conf::model::Conf;
-use shared::feature::Feature;
-use shared::ids::{ConfDigest, ConfVersion, NodeId, Time};
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::socket::PutConfResult;
-use shared::status::{Answer, Command, FactKind, Refusal, Request, Subject};
-use shared::text::ResultCode;
+use model::conf::check::services::data::{OLDER_DATA, check_data};
+use model::conf::finding::{ConfLocation, Finding, Severity};
+use model::conf::services::data_id;
+use model::conf::types::Conf;
+use model::control_socket::PutConfResult;
+use model::feature::Feature;
+use model::ids::{ConfDigest, ConfVersion, NodeId, Time};
+use model::rhel6_text::ResultCode;
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{Answer, Command, FactKind, Refusal, Request, Subject};
 
-use crate::engine::progress::LeaveProgress;
+use crate::engine::membership::progress::LeaveProgress;
 use crate::engine::{Engine, EngineOutput};
 use crate::event::{Action, OfferId};
 use crate::fold::requests::is_about_database;
@@ -78,18 +79,18 @@ impl Engine {
             out.actions.push(answer(refused_conf("no-quorum", "changing the configuration requires quorum".into())));
             return;
         }
-        let text = shared::conf::data_id::keep(&joined.state.conf.text, &text);
+        let text = data_id::keep(&joined.state.conf.text, &text);
         if text.len() > CONF_MAX_BYTES {
             let text = format!("cluster.conf has {} bytes; the limit is {CONF_MAX_BYTES}", text.len());
             out.actions.push(answer(refused_conf("conf-too-long", text)));
             return;
         }
-        let loaded = shared::conf::load(&text);
-        let mut findings = shared::conf::check::check_successor(&joined.conf, &loaded);
-        let present = shared::conf::load(&joined.state.conf.text);
+        let loaded = model::conf::load(&text);
+        let mut findings = model::conf::check::check_successor(&joined.conf, &loaded);
+        let present = model::conf::load(&joined.state.conf.text);
         findings.extend(check_data(&present, &loaded).into_iter().filter(|finding| finding.rule == OLDER_DATA));
         findings.extend(loaded.findings);
-        shared::conf::drop_known_errors(&present.findings, &mut findings);
+        model::conf::drop_known_errors(&present.findings, &mut findings);
         let needed = loaded.conf.as_ref().and_then(|conf| joined.state.still_needed(conf, &joined.conf));
         findings.extend(needed.map(|refusal| about_nodes("node-taken-out-too-early", refusal)));
         if let Some(next) = &loaded.conf {
@@ -107,7 +108,7 @@ impl Engine {
             out.actions.push(answer(PutConfResult::Refused { findings }));
             return;
         };
-        let conf = ConfText { version: conf.version, digest: shared::conf::digest(&text), text };
+        let conf = ConfText { version: conf.version, digest: model::conf::digest(&text), text };
         self.offers.insert(offer, conf.clone());
         out.multicast(Message::ConfOffer { at: now, conf, origin });
     }
@@ -147,7 +148,7 @@ impl Engine {
         out: &mut EngineOutput,
     ) {
         let (mut taken, mut lacking) = (false, None);
-        let compiled = shared::conf::load_view(&conf.text).filter(|_| shared::conf::digest(&conf.text) == conf.digest);
+        let compiled = model::conf::load_view(&conf.text).filter(|_| model::conf::digest(&conf.text) == conf.digest);
         // A node may have been cut off since the request. With older releases, a version that a member brings along
         // may be in use on that node, and is not dropped.
         let is_guarded = self.replicated().is_some_and(|state| state.supports(Feature::InterruptedOffers));

@@ -1,11 +1,11 @@
-//! The attributes of agents (`shared::attributes`) in the shared state.
+//! The attributes of agents (`model::attributes`) in the shared state.
 
-use shared::attributes::{AttributeChange, Scope};
-use shared::conf::model::Conf;
-use shared::feature::Feature;
-use shared::ids::NodeId;
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::attributes::{AttributeChange, Scope};
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::NodeId;
+use model::sentence;
+use model::sentence::Sentence;
 
 use crate::state::replicated::ReplicatedState;
 

@@ -3,21 +3,21 @@
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
-use shared::agents::footprint::FootprintItem;
-use shared::conf::model::Conf;
-use shared::conf::renames;
-use shared::feature::Feature;
-use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
-use shared::sentence;
-use shared::status::{FactKind, FactSeverity, Reason, Subject};
-use shared::text::{ResultCode, ServiceState};
-use shared::tree::start_order;
+use model::agents::footprint::FootprintItem;
+use model::conf::changes::renames;
+use model::conf::services::start_order::start_order;
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::{ConfVersion, NodeId, ServiceName, Time};
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::sentence;
+use model::status::{FactKind, FactSeverity, Reason, Subject};
 
 use crate::fold::step::FoldEffects;
-use crate::state::leftovers::{Leftover, held, left, shared_things};
+use crate::state::fencing::watchdogs::watchdog_method;
 use crate::state::record::ServiceRecord;
+use crate::state::removed_resources::{Leftover, held, left, shared_things};
 use crate::state::replicated::{Offer, ReplicatedState};
-use crate::state::watchdogs::watchdog_method;
 use crate::types::{AfterStop, ConfText};
 
 impl ReplicatedState {

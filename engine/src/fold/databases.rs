@@ -1,24 +1,24 @@
-//! Replicated databases in the shared state (`state::replication`): rosters, reports of copies, promotions and the
-//! requests of operators.
+//! Replicated databases in the shared state (`state::databases::replication`): rosters, reports of copies, promotions
+//! and the requests of operators.
 
 use std::collections::BTreeSet;
 
-use shared::conf::database::{ELEMENT, ReplicationMode};
-use shared::conf::model::Conf;
-use shared::feature::Feature;
-use shared::ids::{NodeId, ResourceName, ServiceName, Time};
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::status::{Command, FactKind, FactSeverity, Failure, with_cause};
-use shared::text::ServiceState;
+use model::conf::services::databases::{ELEMENT, ReplicationMode};
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::{NodeId, ResourceName, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{Command, FactKind, FactSeverity, Failure, with_cause};
 
 use crate::database::{Condition, FirstData, Roster, RosterVersion, SavedRoster, Timeline};
 use crate::fold::membership::names;
 use crate::fold::step::{FoldEffects, Step};
 use crate::message::{DatabaseMessage, RosterChange};
-use crate::state::database_view::{DatabaseView, could_have_quorum};
+use crate::state::databases::replication::{CopyReport, JobPurpose, PrimaryVacancy, Promotion, Replication};
+use crate::state::databases::view::{DatabaseView, could_have_quorum};
 use crate::state::replicated::{ReplicatedState, node_name};
-use crate::state::replication::{CopyReport, JobPurpose, PrimaryVacancy, Promotion, Replication};
 
 impl ReplicatedState {
     /// Applies one change to the database of a service.

@@ -1,11 +1,11 @@
 //! Applies lawful decisions and reports of owners, and their consequences: finished requests, removed services.
 
-use shared::conf::model::Conf;
-use shared::feature::Feature;
-use shared::ids::{NodeId, RequestId, ServiceName, Time};
-use shared::sentence;
-use shared::status::{FactKind, FactSeverity, Outcome, Subject};
-use shared::text::{ResultCode, ServiceState};
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::{NodeId, RequestId, ServiceName, Time};
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::sentence;
+use model::status::{FactKind, FactSeverity, Outcome, Subject};
 
 use crate::fold::step::{FoldEffects, Step};
 use crate::message::{Decision, DecisionMessage, Report, ReportOutcome};

@@ -1,13 +1,13 @@
 //! Judges the request of a service by its goal. A request can meet a move or a recovery that was decided without it,
 //! so the end of a start or stop proves nothing. Only failures end a request elsewhere.
 //!
-//! `copies` judges the requests of services without an owner, and `parts` a convalesce request.
+//! `copies` judges the requests of services without an owner, and `resource_failures` a convalesce request.
 
-use shared::conf::model::Conf;
-use shared::feature::Feature;
-use shared::ids::NodeName;
-use shared::status::Command;
-use shared::text::{ResultCode, ServiceState};
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::NodeName;
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::status::Command;
 
 use crate::fold::step::Step;
 use crate::state::record::{ActiveRequest, ServiceRecord};

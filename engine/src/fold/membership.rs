@@ -2,20 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::attributes::Attributes;
-use shared::conf::model::{Conf, Service};
-use shared::feature::Feature;
-use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
-use shared::placement::level;
-use shared::sentence;
-use shared::status::{FactKind, FactSeverity, FenceConfirmationKind, Placement, Reason, Subject};
-use shared::text::{ResultCode, ServiceState};
+use model::attributes::Attributes;
+use model::conf::types::{Conf, Service};
+use model::feature::Feature;
+use model::ids::{ConfVersion, NodeId, ServiceName, Time};
+use model::placement::level;
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::sentence;
+use model::status::{FactKind, FactSeverity, FenceConfirmationKind, Placement, Reason, Subject};
 
 use crate::fold::requests::is_about_database;
 use crate::fold::step::{FoldEffects, Step, done};
 use crate::hash::Fnv;
 use crate::message::Hello;
-use crate::state::losses::LostNode;
+use crate::state::fencing::losses::LostNode;
 use crate::state::migration::can_migrate;
 use crate::state::placement::{eligible_nodes, situation};
 use crate::state::record::ServiceRecord;
@@ -592,8 +592,8 @@ fn feature_of(reason: &Reason) -> Option<Feature> {
 
 #[cfg(test)]
 mod tests {
-    use shared::ids::{BootId, RequestId};
-    use shared::status::{Command, DatabaseReason};
+    use model::ids::{BootId, RequestId};
+    use model::status::{Command, DatabaseReason};
 
     use super::*;
     use crate::state::replicated::RequestRecord;
@@ -623,8 +623,8 @@ mod tests {
     #[test]
     fn traces_of_a_removed_database_are_forgotten_only_for_an_older_member() {
         for (protocol, is_kept) in [(8, true), (7, false)] {
-            let (conf, folded) = (shared::conf::load_view(CONF).unwrap(), &mut FoldEffects::default());
-            let text = ConfText { version: conf.version, digest: shared::conf::digest(CONF), text: CONF.into() };
+            let (conf, folded) = (model::conf::load_view(CONF).unwrap(), &mut FoldEffects::default());
+            let text = ConfText { version: conf.version, digest: model::conf::digest(CONF), text: CONF.into() };
             let mut state =
                 ReplicatedState::found(Time(0), &conf, text, ViewTag(0), &[(NodeId(1), hello(8))].into(), folded);
             let service = ServiceName::parse("db");

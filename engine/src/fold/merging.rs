@@ -1,12 +1,12 @@
 //! A node rejoins from the other side of a split: what the history that continues takes over from it
-//! (decisions.md#the-two-sides-of-a-split-merge). `engine::merging` has chosen that history.
+//! (decisions.md#the-two-sides-of-a-split-merge). `engine::membership::merging` has chosen that history.
 
-use shared::conf::model::Conf;
-use shared::feature::Feature;
-use shared::ids::NodeId;
-use shared::sentence;
-use shared::status::{FactKind, FactSeverity, Reason, Subject};
-use shared::text::{ResultCode, ServiceState};
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::NodeId;
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::sentence;
+use model::status::{FactKind, FactSeverity, Reason, Subject};
 
 use crate::fold::step::FoldEffects;
 use crate::message::{Hello, Rejoin};

@@ -4,27 +4,17 @@
 //! Nothing here depends on the local node, quorum or a timer. `law` checks decisions before they are applied.
 
 mod attributes;
-mod by_hand;
 mod conf;
-mod copies;
 mod databases;
 mod decision;
-mod doubts;
 mod fencing;
 mod goals;
 mod membership;
 mod merging;
-mod migration;
-mod parts;
-mod preparation;
-mod proof;
-mod renames;
 pub(crate) mod requests;
-mod retry;
 mod rules;
-mod service;
+mod services;
 mod standby;
 pub(crate) mod step;
 mod targets;
 mod unheard;
-mod watchdogs;

@@ -1,18 +1,18 @@
-//! Accepts or refuses requests: by the state of the service (`shared::admission`) and by the requested node. Every
+//! Accepts or refuses requests: by the state of the service (`model::admission`) and by the requested node. Every
 //! member checks them at delivery, so all agree.
 
-use shared::admission::{Admission, AdmissionState};
-use shared::conf::model::Conf;
-use shared::feature::Feature;
-use shared::ids::{NodeId, NodeName, ServiceName, Time};
-use shared::placement::is_allowed;
-use shared::placement::rules::Veto;
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::status::{
+use model::admission::{Admission, AdmissionState};
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::{NodeId, NodeName, ServiceName, Time};
+use model::placement::is_allowed;
+use model::placement::rules::Veto;
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{
     Answer, Command, DatabaseReason, FactKind, FactSeverity, Outcome, Reason, Refusal, Request, Subject,
 };
-use shared::text::{ResultCode, ServiceState};
 
 use crate::fold::step::{FoldEffects, Step, done};
 use crate::state::migration::can_migrate;

@@ -1,13 +1,13 @@
 //! What the placement rules change in the shared state: which services may give way, and `recovery="fence"`.
 
-use shared::conf::model::{Conf, Recovery};
-use shared::feature::Feature;
-use shared::ids::{NodeId, ServiceName, Time};
-use shared::placement::constraints::fits_alone;
-use shared::placement::is_allowed;
-use shared::sentence;
-use shared::status::{FactKind, FactSeverity, Reason, Subject};
-use shared::text::ServiceState;
+use model::conf::types::{Conf, Recovery};
+use model::feature::Feature;
+use model::ids::{NodeId, ServiceName, Time};
+use model::placement::constraints::fits_alone;
+use model::placement::is_allowed;
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::status::{FactKind, FactSeverity, Reason, Subject};
 
 use crate::fold::step::FoldEffects;
 use crate::state::placement::{Load, eligible_nodes};

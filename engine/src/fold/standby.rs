@@ -2,10 +2,10 @@
 //!
 //! Standby is an administrator's intent: it persists across restarts of the daemon and of the whole cluster.
 
-use shared::conf::model::Conf;
-use shared::ids::{NodeId, ServiceName, Time};
-use shared::sentence;
-use shared::status::{FactKind, FactSeverity, Reason, Subject};
+use model::conf::types::Conf;
+use model::ids::{NodeId, ServiceName, Time};
+use model::sentence;
+use model::status::{FactKind, FactSeverity, Reason, Subject};
 
 use crate::fold::step::FoldEffects;
 use crate::state::placement::{eligible_nodes, is_no_worse};

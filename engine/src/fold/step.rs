@@ -1,11 +1,11 @@
 //! The context of a change of the shared state, and its results: events, answers, finished requests.
 
-use shared::conf::model::Conf;
-use shared::feature::Feature;
-use shared::ids::{NodeId, NodeName, RequestId, ServiceName, Time};
-use shared::sentence::Sentence;
-use shared::status::{Answer, Fact, FactKind, FactSeverity, Outcome, Reason, Subject};
-use shared::text::ResultCode;
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::{NodeId, NodeName, RequestId, ServiceName, Time};
+use model::rhel6_text::ResultCode;
+use model::sentence::Sentence;
+use model::status::{Answer, Fact, FactKind, FactSeverity, Outcome, Reason, Subject};
 
 use crate::state::replicated::node_name;
 use crate::types::ConfText;

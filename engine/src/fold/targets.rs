@@ -1,10 +1,10 @@
 //! A member reached or lost connectivity targets.
 
-use shared::conf::model::Conf;
-use shared::feature::Feature;
-use shared::ids::{NodeId, Time};
-use shared::sentence;
-use shared::status::{FactKind, FactSeverity, Subject, TargetStatus};
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::{NodeId, Time};
+use model::sentence;
+use model::status::{FactKind, FactSeverity, Subject, TargetStatus};
 
 use crate::fold::step::FoldEffects;
 use crate::state::replicated::{ReplicatedState, node_name};

@@ -3,11 +3,11 @@
 //! The newest quorate history wins (architecture.md#quorum), so these requests have no effect. The operators saw them
 //! accepted, so an event reports each of them. Called for every hello of a joining node; does not change the state.
 
-use shared::conf::model::Conf;
-use shared::ids::{NodeId, Time};
-use shared::sentence;
-use shared::status::{FactKind, FactSeverity, Subject};
-use shared::text::ServiceState;
+use model::conf::types::Conf;
+use model::ids::{NodeId, Time};
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::status::{FactKind, FactSeverity, Subject};
 
 use crate::fold::step::FoldEffects;
 use crate::message::Hello;

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::conf::model::Conf;
-use shared::ids::{NodeId, ServiceName, Time};
+use model::conf::types::Conf;
+use model::ids::{NodeId, ServiceName, Time};
 
 use crate::state::dependency::reachable;
 use crate::state::replicated::ReplicatedState;

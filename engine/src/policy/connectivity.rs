@@ -2,9 +2,9 @@
 //! enough, and does not return to a node that reaches fewer. Nothing moves while a node has not reported, or if all
 //! nodes lose the same target.
 
-use shared::conf::model::Service;
-use shared::ids::{NodeId, Time};
-use shared::status::Reason;
+use model::conf::types::Service;
+use model::ids::{NodeId, Time};
+use model::status::Reason;
 
 use crate::message::Decision;
 use crate::policy::obstacles::obstacle;

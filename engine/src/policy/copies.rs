@@ -1,11 +1,11 @@
 //! Services with `copies="all"`. The policy decides only whether such a service is started; each node starts and stops
 //! its own copy accordingly (`state::copies`).
 
-use shared::conf::model::Service;
-use shared::ids::NodeId;
-use shared::placement::is_allowed;
-use shared::status::{Command, Reason};
-use shared::text::ServiceState;
+use model::conf::types::Service;
+use model::ids::NodeId;
+use model::placement::is_allowed;
+use model::rhel6_text::ServiceState;
+use model::status::{Command, Reason};
 
 use crate::policy::next::{NextStep, Wait};
 use crate::policy::services::ServiceView;

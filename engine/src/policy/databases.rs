@@ -2,21 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use shared::conf::database::ReplicationMode;
-use shared::conf::model::Service;
-use shared::ids::{NodeId, Time};
-use shared::status::{CopyFigures, DatabaseReason, Reason};
-use shared::text::ServiceState;
+use model::conf::services::databases::ReplicationMode;
+use model::conf::types::Service;
+use model::ids::{NodeId, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{CopyFigures, DatabaseReason, Reason};
 
 use crate::database::{Condition, Roster};
 use crate::message::{Decision, RosterChange};
 use crate::policy::next::{NextStep, PrimaryObstacle, Wait};
 use crate::policy::obstacles::obstacle;
 use crate::policy::services::ServiceView;
-use crate::state::database_view::DatabaseView;
+use crate::state::databases::replication::JobPurpose;
+use crate::state::databases::view::DatabaseView;
 use crate::state::placement::{Load, Rank, rank};
 use crate::state::replicated::node_name;
-use crate::state::replication::JobPurpose;
 use crate::types::AfterStop;
 
 /// After a promotion, commits wait this long for a standby that has not connected yet.

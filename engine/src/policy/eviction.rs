@@ -2,12 +2,12 @@
 //! `central_processing="1"`, an exclusive service without a node replaces an exclusive service with a higher number.
 //! Otherwise the number only means that the service is exclusive.
 
-use shared::conf::model::{Conf, Service};
-use shared::ids::NodeId;
-use shared::placement::rules::Veto;
-use shared::placement::{RatingLevel, level};
-use shared::status::Reason;
-use shared::text::ServiceState;
+use model::conf::types::{Conf, Service};
+use model::ids::NodeId;
+use model::placement::rules::Veto;
+use model::placement::{RatingLevel, level};
+use model::rhel6_text::ServiceState;
+use model::status::Reason;
 
 use crate::message::Decision;
 use crate::policy::next::{NextStep, Wait};

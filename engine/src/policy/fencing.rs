@@ -1,13 +1,13 @@
 //! When a lost node is fenced, by which member and with which method.
 
-use shared::conf::model::{Conf, FenceMethod, Node};
-use shared::ids::{NodeId, Time};
-use shared::status::{FenceConfirmationKind, Reason};
+use model::conf::types::{Conf, FenceMethod, Node};
+use model::ids::{NodeId, Time};
+use model::status::{FenceConfirmationKind, Reason};
 
 use crate::event::LeftReason;
 use crate::message::Decision;
 use crate::policy::plan::{LocalInputs, LossDetection, PendingDecision, Plan};
-use crate::state::losses::LostNode;
+use crate::state::fencing::losses::LostNode;
 use crate::state::replicated::{ReplicatedState, node_name};
 
 /// If rgmanager on a node fails while corosync still runs, the node has this long to restart it and to take over its

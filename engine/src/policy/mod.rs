@@ -20,8 +20,8 @@ mod rules;
 pub(crate) mod services;
 mod standby;
 
-use shared::conf::model::Conf;
-use shared::status::Reason;
+use model::conf::types::Conf;
+use model::status::Reason;
 
 use crate::message::Decision;
 use crate::policy::agenda::ServiceQueue;

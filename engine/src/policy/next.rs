@@ -1,11 +1,11 @@
 //! The answer of the policy for one service. A wait names its cause, so that `clustat --why` can show it and the
 //! simulator can look for waits that never end.
 
-use shared::conf::model::Conf;
-use shared::ids::{NodeId, NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::status::Reason;
+use model::conf::types::Conf;
+use model::ids::{NodeId, NodeName, ServiceName};
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::Reason;
 
 use crate::message::Decision;
 use crate::state::replicated::node_name;

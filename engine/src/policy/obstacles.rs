@@ -1,12 +1,12 @@
 //! Why a service that should start cannot start now.
 
-use shared::conf::model::{Conf, Service};
-use shared::ids::{NodeId, ServiceName};
-use shared::placement::is_allowed;
-use shared::placement::rules::Veto;
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::{DatabaseReason, Reason};
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeId, ServiceName};
+use model::placement::is_allowed;
+use model::placement::rules::Veto;
+use model::sentence;
+use model::sentence::Text;
+use model::status::{DatabaseReason, Reason};
 
 use crate::state::dependency;
 use crate::state::placement::{Load, blocking_vetoes, eligible_nodes};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::ids::{ConfVersion, Epoch, NodeId, ServiceName, Time};
-use shared::status::Reason;
+use model::ids::{ConfVersion, Epoch, NodeId, ServiceName, Time};
+use model::status::Reason;
 
 use crate::event::LeftReason;
 use crate::message::Decision;

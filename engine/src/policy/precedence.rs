@@ -4,13 +4,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use shared::conf::model::{Conf, Service};
-use shared::ids::{NodeId, ServiceName};
-use shared::placement::constraints::{Breach, standing};
-use shared::placement::level;
-use shared::placement::rules::Veto;
-use shared::status::{DatabaseReason, Reason};
-use shared::text::ServiceState;
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeId, ServiceName};
+use model::placement::constraints::{Breach, standing};
+use model::placement::level;
+use model::placement::rules::Veto;
+use model::rhel6_text::ServiceState;
+use model::status::{DatabaseReason, Reason};
 
 use crate::policy::obstacles::obstacle;
 use crate::state::dependency;

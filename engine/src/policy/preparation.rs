@@ -1,11 +1,11 @@
-//! Planned moves of services with overlapping resources (`shared::conf::overlap`): these start on the next node
-//! before the service stops.
+//! Planned moves of services with overlapping resources (`model::conf::services::overlap`): these start on the next
+//! node before the service stops.
 
-use shared::conf::model::Service;
-use shared::conf::overlap::has_overlap;
-use shared::feature::Feature;
-use shared::ids::NodeId;
-use shared::status::Reason;
+use model::conf::services::overlap::has_overlap;
+use model::conf::types::Service;
+use model::feature::Feature;
+use model::ids::NodeId;
+use model::status::Reason;
 
 use crate::message::Decision;
 use crate::policy::next::{NextStep, Wait};

@@ -4,9 +4,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::conf::model::{Conf, Service};
-use shared::ids::{NodeId, ServiceName};
-use shared::placement::usage::Position;
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeId, ServiceName};
+use model::placement::usage::Position;
 
 use crate::policy::obstacles::obstacle;
 use crate::state::placement::{Load, eligible_nodes, rank};

@@ -1,10 +1,10 @@
 //! Services with `<replicated>`: when the choice of a primary waits, and when a primary must go.
 
-use shared::conf::model::Service;
-use shared::ids::{NodeId, Time};
-use shared::placement::promotion::{PromotionObstacle, score};
-use shared::status::Reason;
-use shared::text::ServiceState;
+use model::conf::types::Service;
+use model::ids::{NodeId, Time};
+use model::placement::promotion::{PromotionObstacle, score};
+use model::rhel6_text::ServiceState;
+use model::status::Reason;
 
 use crate::message::Decision;
 use crate::policy::next::Wait;

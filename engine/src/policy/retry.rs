@@ -1,13 +1,14 @@
-//! When a service that fails again and again is paused and tried again. `fold::retry` sets the length of the pauses.
+//! When a service that fails again and again is paused and tried again. `fold::services::retry` sets the length of the
+//! pauses.
 //!
 //! A service that keeps failing right after its start is paused before it returns to a node. One that has failed to
 //! start on the free nodes waits for the occupied ones, and tries the free ones again meanwhile.
 
-use shared::conf::model::Service;
-use shared::feature::Feature;
-use shared::ids::{NodeId, Time};
-use shared::status::Reason;
-use shared::text::ServiceState;
+use model::conf::types::Service;
+use model::feature::Feature;
+use model::ids::{NodeId, Time};
+use model::rhel6_text::ServiceState;
+use model::status::Reason;
 
 use crate::message::Decision;
 use crate::policy::services::ServiceView;

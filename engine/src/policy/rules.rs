@@ -1,16 +1,16 @@
 //! What the placement rules make a service do: follow its partners, give way, or wait. Which nodes they exclude is in
-//! `shared::placement::constraints`.
+//! `model::placement::constraints`.
 //!
 //! A started service queries `Load` only once a rule is broken, so that it is not examined after every event.
 
-use shared::conf::model::Service;
-use shared::feature::Feature;
-use shared::ids::{NodeId, ServiceName, Time};
-use shared::placement::constraints::{fits_alone, misfit, standing, unmet_requirement};
-use shared::placement::promotion::score;
-use shared::placement::usage::Position;
-use shared::status::Reason;
-use shared::text::ServiceState;
+use model::conf::types::Service;
+use model::feature::Feature;
+use model::ids::{NodeId, ServiceName, Time};
+use model::placement::constraints::{fits_alone, misfit, standing, unmet_requirement};
+use model::placement::promotion::score;
+use model::placement::usage::Position;
+use model::rhel6_text::ServiceState;
+use model::status::Reason;
 
 use crate::message::Decision;
 use crate::policy::next::Wait;

@@ -3,12 +3,12 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use shared::conf::model::{Conf, Service};
-use shared::feature::Feature;
-use shared::ids::{NodeId, ServiceName, Time};
-use shared::placement::level;
-use shared::status::{Command, DatabaseReason, Placement, Reason};
-use shared::text::ServiceState;
+use model::conf::types::{Conf, Service};
+use model::feature::Feature;
+use model::ids::{NodeId, ServiceName, Time};
+use model::placement::level;
+use model::rhel6_text::ServiceState;
+use model::status::{Command, DatabaseReason, Placement, Reason};
 
 use crate::message::Decision;
 use crate::policy::agenda::ServiceQueue;

@@ -1,7 +1,7 @@
 //! Where a service that moved away because of standby returns to.
 
-use shared::conf::model::{Conf, Service};
-use shared::ids::NodeId;
+use model::conf::types::{Conf, Service};
+use model::ids::NodeId;
 
 use crate::policy::obstacles::obstacle;
 use crate::state::placement::{Load, is_no_worse};

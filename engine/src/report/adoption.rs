@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use shared::adoption::{Adoption, AdoptionForecast, Placement};
-use shared::conf::model::Conf;
-use shared::ids::{BootId, NodeId, NodeName, ResourceName, ServiceName, Time};
-use shared::text::ServiceState;
-use shared::why::Assumption;
+use model::adoption::{Adoption, AdoptionForecast, Placement};
+use model::conf::types::Conf;
+use model::ids::{BootId, NodeId, NodeName, ResourceName, ServiceName, Time};
+use model::placement::why::Assumption;
+use model::rhel6_text::ServiceState;
 
 use crate::engine::Engine;
 use crate::event::{Action, Event, GroupMember, Operation, Run};
@@ -21,7 +21,7 @@ const NOT_RUNNING: i32 = 7;
 
 /// `None` if the engines refuse the configuration.
 pub fn forecast_adoption(adoption: &Adoption) -> Option<AdoptionForecast> {
-    let conf = shared::conf::load_view(&adoption.text)?;
+    let conf = model::conf::load_view(&adoption.text)?;
     let mut cluster = Cluster::boot(&conf, adoption);
     cluster.settle();
     let (now, engine) = (cluster.now, cluster.engines.values().next().filter(|it| it.replicated().is_some())?);
@@ -68,7 +68,7 @@ impl<'a> Cluster<'a> {
                 node: node.id,
                 incarnation: Incarnation(node.id.0.into()),
                 boot: BootId(node.name.to_string()),
-                conf: ConfText { version: conf.version, digest: shared::conf::digest(text), text: text.clone() },
+                conf: ConfText { version: conf.version, digest: model::conf::digest(text), text: text.clone() },
                 intents: None,
                 started: BTreeMap::new(),
             };

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use shared::conf::database::ReplicationMode;
-use shared::ids::{NodeId, NodeName};
-use shared::status::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Protection};
+use model::conf::services::databases::ReplicationMode;
+use model::ids::{NodeId, NodeName};
+use model::status::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Protection};
 
 use crate::database::{Condition, Link, Observation, Position, Role};
 use crate::message::DatabaseMessage;
-use crate::state::database_view::DatabaseView;
+use crate::state::databases::replication::{CopyReport, JobPurpose};
+use crate::state::databases::view::DatabaseView;
 use crate::state::replicated::node_name;
-use crate::state::replication::{CopyReport, JobPurpose};
 
 impl DatabaseView<'_> {
     pub(super) fn status(&self) -> DatabaseStatus {

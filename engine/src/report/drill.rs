@@ -1,13 +1,13 @@
 //! The failure of a service in a drill: which resource is stopped, and when that is refused. The driver runs the stop
 //! without the engine, which detects the failure like any other.
 
-use shared::conf::model::{Resource, Service};
-use shared::ids::{NodeId, ServiceName};
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::status::Refusal;
-use shared::text::{ResultCode, ServiceState};
-use shared::tree::stop_order;
+use model::conf::services::start_order::stop_order;
+use model::conf::types::{Resource, Service};
+use model::ids::{NodeId, ServiceName};
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::Refusal;
 
 use crate::engine::Engine;
 use crate::event::{Operation, Run};

@@ -7,14 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use shared::attributes::{AttributeChange, Scope, score_name};
-use shared::conf::model::Conf;
-use shared::ids::{NodeId, NodeName, RequestId, ServiceName, Time};
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::{Answer, Command, Fact, FactKind, FactSeverity, Failure, Reason, Refusal, Request, Subject};
-use shared::text::{ResultCode, ServiceState};
-use shared::why::{Assumption, PredictedChange, Prediction};
+use model::attributes::{AttributeChange, Scope, score_name};
+use model::conf::cluster::watchdog;
+use model::conf::types::Conf;
+use model::ids::{NodeId, NodeName, RequestId, ServiceName, Time};
+use model::placement::why::{Assumption, PredictedChange, Prediction};
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::sentence;
+use model::sentence::Text;
+use model::status::{Answer, Command, Fact, FactKind, FactSeverity, Failure, Reason, Refusal, Request, Subject};
 
 use crate::engine::{Engine, JoinedState};
 use crate::event::LeftReason;
@@ -26,9 +27,9 @@ use crate::policy::plan::{LocalInputs, LossDetection, PendingDecisions};
 use crate::policy::{make_plan, rebalance};
 use crate::state::copies::{CopyState, PreparationStep};
 use crate::state::copy_tasks::CopyTask;
+use crate::state::fencing::watchdogs::watchdog_method;
 use crate::state::record::ServiceRecord;
 use crate::state::replicated::{ReplicatedState, node_name};
-use crate::state::watchdogs::watchdog_method;
 use crate::types::{ConfText, ViewTag};
 
 /// After this many rounds, assume that the policy is looping: stop and show the steps so far.
@@ -224,7 +225,7 @@ impl<'a> Simulation<'a> {
             text: sentence!("Configuration version {version} is active", version = conf.version).into(),
             reason: None,
         });
-        let digest = shared::conf::digest(text);
+        let digest = model::conf::digest(text);
         self.state.conf = ConfText { version: conf.version, digest, text: text.to_owned() };
         let before = std::mem::replace(&mut self.conf, Arc::new(conf));
         let now = self.now;
@@ -336,7 +337,7 @@ impl<'a> Simulation<'a> {
     fn watchdog_wait_ms(&self, victim: NodeId) -> Option<u64> {
         match watchdog_method(&self.before.conf, victim) {
             Some(_) => self.state.watchdog_wait_ms(&self.conf, victim),
-            None => shared::conf::watchdog::wait_ms(&self.conf, self.conf.node_by_id(victim)?),
+            None => watchdog::wait_ms(&self.conf, self.conf.node_by_id(victim)?),
         }
     }
 

@@ -1,9 +1,9 @@
 //! The folders and applications of a service in the status, from the attributes that the members have reported.
 
-use shared::conf::model::{Conf, Node, Service};
-use shared::conf::prerequisite::Prerequisite;
-use shared::placement::is_allowed;
-use shared::status::{
+use model::conf::services::prerequisites::Prerequisite;
+use model::conf::types::{Conf, Node, Service};
+use model::placement::is_allowed;
+use model::status::{
     ApplicationFault, ApplicationStatus, FolderCopy, FolderReport, FolderState, FolderStatus, NodeFault,
 };
 

@@ -1,21 +1,21 @@
-//! The status for users and programs (`shared::status`). Read only; nothing is decided here.
+//! The status for users and programs (`model::status`). Read only; nothing is decided here.
 
 use std::collections::BTreeSet;
 
-use shared::conf::model::Conf;
-use shared::feature::Feature;
-use shared::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
-use shared::placement::is_allowed;
-use shared::sentence;
-use shared::status::{
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
+use model::placement::is_allowed;
+use model::rhel6_text::{ServiceState, shell_word};
+use model::sentence;
+use model::status::{
     Alarm, AlarmKind, ClusterStatus, Command, ConfInForce, DatabaseReason, FenceProof, FenceVerdict, FencingStatus,
     FencingStep, Membership, NodeReadiness, NodeStatus, Phase, Quorum, ReadyState, Reason, RequestStatus,
     ServiceStatus, WatchdogStatus, fencing_advice,
 };
-use shared::text::{ServiceState, shell_word};
 
 use crate::engine::Engine;
-use crate::engine::progress::DaemonPhase;
+use crate::engine::membership::progress::DaemonPhase;
 use crate::event::LeftReason;
 use crate::policy::fencing::due;
 use crate::policy::obstacles::{no_place, obstacle};
@@ -23,7 +23,7 @@ use crate::policy::plan::LocalInputs;
 use crate::policy::precedence::Queue;
 use crate::runner::assignment::LocalQuorum;
 use crate::state::copies::{CopyState, is_in_domain};
-use crate::state::losses::{LostNode, device_names};
+use crate::state::fencing::losses::{LostNode, device_names};
 use crate::state::placement::{Load, eligible_nodes};
 use crate::state::record::ServiceRecord;
 use crate::state::replicated::{ReplicatedState, node_name};

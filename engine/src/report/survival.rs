@@ -3,17 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
-use shared::agents::sbd::{self, SbdUse};
-use shared::conf::model::{Conf, FenceDevice, FenceMethod, Node};
-use shared::conf::watchdog;
-use shared::forecast::{FencingTimes, Forecast, ForecastContext, NodeFailure};
-use shared::ids::{NodeId, NodeName, ServiceName, Time};
-use shared::sentence;
-use shared::status::{Reason, Refusal};
-use shared::survival::{Fault, Survival, SurvivalQuery, WeakPoint, WeakPointCause};
-use shared::text::{ResultCode, ServiceState};
-use shared::why::NodeEligibility;
+use model::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
+use model::agents::sbd::{self, SbdUse};
+use model::conf::cluster::watchdog;
+use model::conf::types::{Conf, FenceDevice, FenceMethod, Node};
+use model::detection::forecast::{FencingTimes, Forecast, ForecastContext, NodeFailure};
+use model::ids::{NodeId, NodeName, ServiceName, Time};
+use model::placement::why::NodeEligibility;
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::sentence;
+use model::status::{Reason, Refusal};
+use model::survival::{Fault, Survival, SurvivalQuery, WeakPoint, WeakPointCause};
 
 use crate::engine::Engine;
 use crate::policy::obstacles::{no_place, obstacle};

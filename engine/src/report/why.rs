@@ -3,17 +3,17 @@
 
 use std::collections::BTreeMap;
 
-use shared::conf::model::{Conf, Service};
-use shared::ids::{NodeId, ServiceName, Time};
-use shared::placement::rules::Veto;
-use shared::placement::usage::Usage as _;
-use shared::placement::{NodeRating, RatingContext, RatingLevel, RatingReason, constraints, evaluate};
-use shared::sentence;
-use shared::status::RequestStatus;
-use shared::text::ServiceState;
-use shared::why::{
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeId, ServiceName, Time};
+use model::placement::rules::Veto;
+use model::placement::usage::Usage as _;
+use model::placement::why::{
     Explanation, NodeEligibility, NodeExplanation, NodeTargets, RuleKind, TargetMoves, Test, TestOutcome,
 };
+use model::placement::{NodeRating, RatingContext, RatingLevel, RatingReason, constraints, evaluate};
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::status::RequestStatus;
 
 use crate::engine::Engine;
 use crate::policy::next::NextStep;

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use shared::conf::model::{Conf, Service};
-use shared::ids::{Epoch, RequestId, ResourceName, ServiceName};
-use shared::status::{Command, ResourceStatus};
-use shared::text::ServiceState;
+use model::conf::types::{Conf, Service};
+use model::ids::{Epoch, RequestId, ResourceName, ServiceName};
+use model::rhel6_text::ServiceState;
+use model::status::{Command, ResourceStatus};
 
 use crate::message::ReportOutcome;
 use crate::state::copies::CopyState;
 use crate::state::copy_tasks::CopyTask;
-use crate::state::leftovers::Leftover;
 use crate::state::record::ServiceRecord;
+use crate::state::removed_resources::Leftover;
 use crate::state::replicated::ReplicatedState;
 
 /// The task of this node for a service.
@@ -66,7 +66,7 @@ pub(crate) struct AssignmentContext<'a> {
     pub(crate) record: Option<&'a ServiceRecord>,
     pub(crate) conf: Option<&'a Conf>,
     pub(crate) quorum: LocalQuorum,
-    pub(crate) me: shared::ids::NodeId,
+    pub(crate) me: model::ids::NodeId,
     /// The lowest protocol of all members.
     pub(crate) protocol: u8,
 }
@@ -101,7 +101,7 @@ impl<'a> AssignmentContext<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct Grants<'a> {
     pub(crate) state: Option<(&'a ReplicatedState, &'a Conf)>,
-    pub(crate) me: shared::ids::NodeId,
+    pub(crate) me: model::ids::NodeId,
     pub(crate) quorum: LocalQuorum,
     /// Services that have changed since the last event; `None`: any of them may have changed.
     pub(crate) changed: Option<&'a BTreeSet<ServiceName>>,
@@ -193,7 +193,7 @@ pub(crate) fn assignment(
     state: &ReplicatedState,
     conf: &Conf,
     name: &ServiceName,
-    me: shared::ids::NodeId,
+    me: model::ids::NodeId,
 ) -> Assignment {
     let Some(record) = state.services.get(name) else { return Assignment::Foreign };
     if record.owner != Some(me) {

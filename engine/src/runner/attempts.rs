@@ -1,7 +1,7 @@
 //! Failure counts and retry times of the always-ready resources on this node.
 
-use shared::ids::Time;
-use shared::status::Failure;
+use model::ids::Time;
+use model::status::Failure;
 
 /// The delay after the first failure. Doubles with each further failure.
 const PAUSE_MS: u64 = 5_000;

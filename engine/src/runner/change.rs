@@ -5,9 +5,10 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use shared::conf::delta::TreeDelta;
-use shared::conf::model::Service;
-use shared::ids::{Epoch, RequestId, ResourceName, Time};
+use model::conf::changes::delta::TreeDelta;
+use model::conf::services::start_order;
+use model::conf::types::Service;
+use model::ids::{Epoch, RequestId, ResourceName, Time};
 
 use crate::runner::checks::Check;
 use crate::runner::isolation::{Parts, Repair};
@@ -135,7 +136,7 @@ impl RunningService {
         let resting = parts.resting(service);
         let touched = self.change.as_ref().map(|change| change.touched.clone()).unwrap_or_default();
         let mut known = std::mem::take(&mut self.checks);
-        for resource in shared::tree::start_order(service) {
+        for resource in start_order::start_order(service) {
             if resting.contains(&resource.name) || touched.contains(&resource.name) {
                 continue;
             }

@@ -1,9 +1,9 @@
 //! When each resource is checked, and at which depth (rhel6.md#checks). Every depth has its own interval. If several
 //! are due, only the deepest check runs; it also counts for the others. Used by the runner; starts no agents itself.
 
-use shared::agents::mapping;
-use shared::conf::model::Resource;
-use shared::ids::Time;
+use model::agents::mapping;
+use model::conf::types::Resource;
+use model::ids::Time;
 
 use crate::event::RunId;
 use crate::runner::subtree::without_children;
@@ -149,8 +149,8 @@ fn interval_ms(resource: &Resource, depth: u32) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use shared::conf::model::{ActionOverride, Isolation};
-    use shared::ids::ResourceName;
+    use model::conf::types::{ActionOverride, Isolation};
+    use model::ids::ResourceName;
 
     use super::*;
 

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use shared::conf::model::Service;
-use shared::conf::overlap::always_ready;
-use shared::ids::Time;
-use shared::status::ResourceState;
+use model::conf::services::overlap::always_ready;
+use model::conf::types::Service;
+use model::ids::Time;
+use model::status::ResourceState;
 
 use crate::runner::assignment::{Assignment, AssignmentContext, LocalQuorum, LocalReport, StopPurpose};
 use crate::runner::ready::ReadyResources;

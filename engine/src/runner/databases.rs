@@ -3,16 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use shared::conf::model::{Conf, Service};
-use shared::feature::Feature;
-use shared::ids::{ConfVersion, NodeId, Time};
+use model::conf::types::{Conf, Service};
+use model::feature::Feature;
+use model::ids::{ConfVersion, NodeId, Time};
 
 use crate::database::{Condition, FirstData, Job, JobId, Observation, Position, Role, Roster, SavedRoster};
 use crate::event::Action;
 use crate::message::DatabaseMessage;
-use crate::state::database_view::DatabaseView;
+use crate::state::databases::replication::{CopyReport, JobPurpose};
+use crate::state::databases::view::DatabaseView;
 use crate::state::replicated::{ReplicatedState, node_name};
-use crate::state::replication::{CopyReport, JobPurpose};
 
 /// The pause before a failed job or a failed save is repeated. It doubles with each further failure.
 const RETRY_MS: u64 = 1_000;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use shared::conf::overlap::always_ready;
-use shared::ids::{ResourceName, Time};
-use shared::status::ResourceState;
-use shared::tree::start_order;
+use model::conf::services::overlap::always_ready;
+use model::conf::services::start_order::start_order;
+use model::ids::{ResourceName, Time};
+use model::status::ResourceState;
 
 use crate::event::Operation;
 use crate::message::ReportOutcome;

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use shared::conf::model::Service;
-use shared::feature::Feature;
-use shared::ids::{Epoch, ResourceName, Time};
-use shared::status::{Failure, ResourceState, ResourceStatus};
+use model::conf::types::Service;
+use model::feature::Feature;
+use model::ids::{Epoch, ResourceName, Time};
+use model::status::{Failure, ResourceState, ResourceStatus};
 
 use crate::message::{PartRemedy, ReportOutcome};
 use crate::runner::assignment::{AssignmentContext, LocalQuorum, LocalReport};

@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::conf::model::{Isolation, Service};
-use shared::ids::{ResourceName, Time};
+use model::conf::types::{Isolation, Service};
+use model::ids::{ResourceName, Time};
 
 use crate::message::PartRemedy;
 use crate::runner::subtree::{find, path, subtree, subtree_of};
@@ -198,9 +198,9 @@ mod tests {
     fn service(inside: &str) -> Service {
         let text =
             format!("<cluster name='c' config_version='1'><rm><service name='s'>{inside}</service></rm></cluster>");
-        let (document, findings) = shared::conf::Document::parse(&text);
+        let (document, findings) = model::conf::Document::parse(&text);
         assert!(findings.is_empty(), "{findings:?}");
-        shared::conf::view::read(&document).0.unwrap().services.remove(0)
+        model::conf::view::read(&document).0.unwrap().services.remove(0)
     }
 
     /// The effect of failures at these seconds.

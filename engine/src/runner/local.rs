@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use shared::conf::model::Service;
-use shared::ids::{Epoch, NodeName, RequestId, ResourceName, Time};
-use shared::status::{Failure, ResourceState, ResourceStatus};
+use model::conf::types::Service;
+use model::ids::{Epoch, NodeName, RequestId, ResourceName, Time};
+use model::status::{Failure, ResourceState, ResourceStatus};
 
 use crate::event::Operation;
 use crate::message::ReportOutcome;

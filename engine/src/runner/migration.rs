@@ -1,6 +1,6 @@
 //! How this node moves a virtual machine away (`migrate_to`) or receives one (`migrate_from`).
 
-use shared::ids::{Epoch, Time};
+use model::ids::{Epoch, Time};
 
 use crate::event::Operation;
 use crate::message::ReportOutcome;

@@ -27,10 +27,10 @@ mod uses;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use shared::conf::model::{Conf, Service};
-use shared::ids::{Epoch, NodeName, ResourceName, ServiceName, Time};
-use shared::status::{Failure, ResourceState};
-use shared::text::ServiceState;
+use model::conf::types::{Conf, Service};
+use model::ids::{Epoch, NodeName, ResourceName, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{Failure, ResourceState};
 
 use crate::event::{Action, Operation, RunId};
 use crate::runner::assignment::{

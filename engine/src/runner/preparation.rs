@@ -1,13 +1,13 @@
-//! How this node takes part in a planned move without an outage (`shared::conf::overlap`): it starts the overlapping
-//! resources before the service arrives, or stops them after the service has left.
+//! How this node takes part in a planned move without an outage (`model::conf::services::overlap`): it starts the
+//! overlapping resources before the service arrives, or stops them after the service has left.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use shared::conf::model::Service;
-use shared::conf::overlap::{always_ready, overlapping};
-use shared::ids::{Epoch, ResourceName, Time};
-use shared::tree::start_order;
+use model::conf::services::overlap::{always_ready, overlapping};
+use model::conf::services::start_order::start_order;
+use model::conf::types::Service;
+use model::ids::{Epoch, ResourceName, Time};
 
 use crate::message::ReportOutcome;
 use crate::runner::assignment::{Assignment, AssignmentContext, LocalQuorum, LocalReport, StopPurpose};

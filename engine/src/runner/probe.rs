@@ -8,9 +8,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use shared::conf::model::{Conf, Resource, Service};
-use shared::conf::overlap::{always_ready, is_only_ready, overlapping};
-use shared::ids::{ResourceName, ServiceName};
+use model::conf::services::overlap::{always_ready, is_only_ready, overlapping};
+use model::conf::services::start_order;
+use model::conf::types::{Conf, Resource, Service};
+use model::ids::{ResourceName, ServiceName};
 
 use crate::event::RunId;
 use crate::runner::subtree::{non_critical_part, without_children};
@@ -61,7 +62,7 @@ impl StartupProbe {
         }
         for asked in services.values_mut() {
             for service in asked.configured.iter().chain(&asked.started) {
-                for resource in shared::tree::start_order(service) {
+                for resource in start_order::start_order(service) {
                     let resource = without_children(resource);
                     if asked.resources.iter().all(|(known, _)| *known != resource) {
                         asked.resources.push((resource, None));
@@ -157,9 +158,8 @@ impl ServiceProbe {
     /// service runs on another node.
     fn runs_as_owner(&self) -> bool {
         let trees = self.started.iter().chain(&self.configured).map(overlapping);
-        let names = |tree: Service| {
-            shared::tree::start_order(&tree).into_iter().map(|one| one.name.clone()).collect::<Vec<_>>()
-        };
+        let names =
+            |tree: Service| start_order::start_order(&tree).into_iter().map(|one| one.name.clone()).collect::<Vec<_>>();
         let shared: BTreeSet<ResourceName> = trees.flat_map(names).collect();
         let mut alone = self.resources.iter().filter(|(resource, _)| !shared.contains(&resource.name)).peekable();
         alone.peek().is_none() || alone.any(|(_, found)| *found == Some(ProbeResult::Running))
@@ -168,7 +168,7 @@ impl ServiceProbe {
     /// The whole tree runs, except for non-critical parts, and nothing else does. A resource with the same name in
     /// another tree is the same resource with other parameters; its agent may be unable to tell them apart.
     fn is_whole(&self, tree: &Service) -> bool {
-        let own: Vec<Resource> = shared::tree::start_order(tree).into_iter().map(without_children).collect();
+        let own: Vec<Resource> = start_order::start_order(tree).into_iter().map(without_children).collect();
         let names: BTreeSet<&ResourceName> = own.iter().map(|resource| &resource.name).collect();
         self.resources.iter().all(|(resource, found)| match found {
             Some(ProbeResult::Running) => names.contains(&resource.name),
@@ -182,7 +182,7 @@ impl ServiceProbe {
 /// Whether one name refers to two resources. This is possible only while one tree is replaced by another.
 fn has_twins(tree: &Service) -> bool {
     let mut names = BTreeSet::new();
-    !shared::tree::start_order(tree).into_iter().all(|resource| names.insert(&resource.name))
+    !start_order::start_order(tree).into_iter().all(|resource| names.insert(&resource.name))
 }
 
 /// Everything that may run while one tree is replaced by another; each resource comes before its children in both
@@ -230,7 +230,7 @@ mod tests {
             tree: tree.tree.iter().filter(|top| !stopped_parts.contains(&top.name)).cloned().collect(),
             ..(*tree).clone()
         };
-        Some((shared::tree::start_order(&tree).iter().map(|resource| resource.name.0.clone()).collect(), claim))
+        Some((start_order::start_order(&tree).iter().map(|resource| resource.name.0.clone()).collect(), claim))
     }
 
     fn conf(inside: &str) -> Conf {
@@ -246,7 +246,7 @@ mod tests {
             "<cluster name='c' config_version='1'><clusternodes><clusternode name='n1' nodeid='1'/></clusternodes>\
              <rm>{services}</rm></cluster>"
         );
-        shared::conf::load(&text).conf.unwrap()
+        model::conf::load(&text).conf.unwrap()
     }
 
     const A: &str = "<script name='a' file='/etc/init.d/a'/>";

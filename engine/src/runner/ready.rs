@@ -1,9 +1,9 @@
-//! The resources that this node keeps ready for a service on another node (`shared::conf::overlap`). `readiness`
-//! decides what to do with them.
+//! The resources that this node keeps ready for a service on another node (`model::conf::services::overlap`).
+//! `readiness` decides what to do with them.
 
-use shared::ids::{Epoch, Time};
-use shared::status::Failure;
-use shared::tree::start_order;
+use model::conf::services::start_order::start_order;
+use model::ids::{Epoch, Time};
+use model::status::Failure;
 
 use crate::runner::checks::Check;
 use crate::runner::local::LocalServiceData;

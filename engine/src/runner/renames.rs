@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use shared::conf::model::{Conf, Service};
-use shared::conf::renames::{self, Renames};
-use shared::ids::ServiceName;
+use model::conf::changes::renames::{self, Renames};
+use model::conf::types::{Conf, Service};
+use model::ids::ServiceName;
 
 use crate::runner::Runner;
 use crate::runner::change::ChangePurpose;

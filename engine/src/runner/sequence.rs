@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use shared::conf::model::{Resource, Service};
-use shared::conf::renames::{self, Renames};
-use shared::ids::{NodeName, ResourceName, ServiceName, Time};
-use shared::status::{Failure, ResourceState, ResourceStatus};
+use model::conf::changes::renames::{self, Renames};
+use model::conf::services::start_order;
+use model::conf::types::{Resource, Service};
+use model::ids::{NodeName, ResourceName, ServiceName, Time};
+use model::status::{Failure, ResourceState, ResourceStatus};
 
 use crate::event::{Action, Operation, Run, RunId};
 use crate::runner::checks::Check;
@@ -60,16 +61,16 @@ impl Sequence {
     }
 
     pub(crate) fn start(service: &Service) -> Self {
-        Self::new(Operation::Start, shared::tree::start_order(service))
+        Self::new(Operation::Start, start_order::start_order(service))
     }
 
     pub(crate) fn stop(service: &Service) -> Self {
-        Self::new(Operation::Stop, shared::tree::stop_order(service))
+        Self::new(Operation::Stop, start_order::stop_order(service))
     }
 
     /// Migrates the only resource of a virtual machine.
     pub(crate) fn migrate(service: &Service, operation: Operation, peer: NodeName) -> Self {
-        Self { peer: Some(peer), ..Self::new(operation, shared::tree::start_order(service)) }
+        Self { peer: Some(peer), ..Self::new(operation, start_order::start_order(service)) }
     }
 
     /// Starts only these, in the order of the tree.
@@ -223,7 +224,7 @@ pub(crate) fn run_agent(
 pub(crate) fn statuses(service: &Service, state: ResourceState, at: Time) -> Vec<ResourceStatus> {
     let mut depths = BTreeMap::new();
     measure_depth(&service.tree, 0, &mut depths);
-    shared::tree::start_order(service)
+    start_order::start_order(service)
         .into_iter()
         .map(|resource| ResourceStatus {
             name: resource.name.clone(),

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use shared::agents::footprint::FootprintItem;
-use shared::agents::mapping;
-use shared::conf::model::{Resource, Service};
-use shared::conf::overlap::{is_only_ready, overlapping};
-use shared::ids::{Epoch, NodeName, ResourceName, Time};
-use shared::status::{Failure, ResourceState};
-use shared::tree::start_order;
+use model::agents::footprint::FootprintItem;
+use model::agents::mapping;
+use model::conf::services::overlap::{is_only_ready, overlapping};
+use model::conf::services::start_order::start_order;
+use model::conf::types::{Resource, Service};
+use model::ids::{Epoch, NodeName, ResourceName, Time};
+use model::status::{Failure, ResourceState};
 
 use crate::event::{Action, Operation, RunId};
 use crate::message::{PartRemedy, ReportOutcome};
@@ -20,8 +20,8 @@ use crate::runner::isolation::Parts;
 use crate::runner::local::LocalServiceData;
 use crate::runner::ready::ReadyResources;
 use crate::runner::sequence::{Agents, Sequence};
-use crate::state::leftovers::{Leftover, held};
 use crate::state::record::{ServiceRecord, StopAttempt};
+use crate::state::removed_resources::{Leftover, held};
 
 /// Retry interval for a failed stop that blocks this node.
 const STOP_AGAIN_MS: u64 = 10_000;

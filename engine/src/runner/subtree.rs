@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use shared::conf::model::{Resource, Service};
-use shared::ids::ResourceName;
+use model::conf::types::{Resource, Service};
+use model::ids::ResourceName;
 
 /// The root of the nearest non-critical subtree that contains a resource.
 pub(crate) fn non_critical_part(service: &Service, resource: &ResourceName) -> Option<ResourceName> {

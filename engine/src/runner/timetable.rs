@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::ids::{ServiceName, Time};
+use model::ids::{ServiceName, Time};
 
 /// One deadline per service, earliest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

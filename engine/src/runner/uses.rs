@@ -5,14 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use shared::agents::footprint::{FootprintItem, things};
-use shared::conf::model::{Conf, Resource, Service};
-use shared::conf::renames::{self, Renames};
-use shared::ids::{ResourceName, ServiceName};
-use shared::tree::start_order;
+use model::agents::footprint::{FootprintItem, things};
+use model::conf::changes::renames::{self, Renames};
+use model::conf::services::start_order::start_order;
+use model::conf::types::{Conf, Resource, Service};
+use model::ids::{ResourceName, ServiceName};
 
 use crate::event::RunId;
-use crate::state::leftovers::{self, Leftovers};
+use crate::state::removed_resources::{self, Leftovers};
 
 /// Started resources that use something exclusively, by service and name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -68,14 +68,14 @@ impl ResourceUses {
     /// Whether another service is still stopping the same resource, on this or another node.
     pub(crate) fn is_going(&self, service: &ServiceName, resource: &Resource) -> bool {
         let here = || self.user(service, &things(resource), |other| other.is_stopping).is_some();
-        (!self.stopping.is_empty() && here()) || leftovers::user(&self.leftovers, service, resource).is_some()
+        (!self.stopping.is_empty() && here()) || removed_resources::user(&self.leftovers, service, resource).is_some()
     }
 
     /// Whether the new configuration gives a running service something that another service still has. The service
     /// keeps its old tree meanwhile, unless another service is waiting for a resource in that tree.
     pub(crate) fn must_wait(&self, conf: &Conf, next: &Service) -> bool {
-        leftovers::rival(&self.leftovers, conf, &next.name).is_some()
-            && !leftovers::is_wanted(&self.leftovers, conf, &next.name)
+        removed_resources::rival(&self.leftovers, conf, &next.name).is_some()
+            && !removed_resources::is_wanted(&self.leftovers, conf, &next.name)
     }
 
     /// Updates this from the shared state.
@@ -127,7 +127,7 @@ mod tests {
             <resources><clusterfs name='g' device='/dev/vg/g' mountpoint='/g' fstype='gfs2'/></resources>\
             <service name='x'><clusterfs ref='g'/><apache name='w'/></service>\
             <service name='y'><clusterfs ref='g'/><apache name='w2'/></service></rm></cluster>";
-        shared::conf::load(text).conf.unwrap().services
+        model::conf::load(text).conf.unwrap().services
     }
 
     #[test]

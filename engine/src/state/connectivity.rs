@@ -1,6 +1,6 @@
 //! The connectivity targets of this node, and what it has sent to the other members.
 
-use shared::status::TargetStatus;
+use model::status::TargetStatus;
 
 use crate::state::reachability::Reachability;
 use crate::types::ViewTag;

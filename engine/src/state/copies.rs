@@ -1,14 +1,14 @@
-//! Copies: resources of a service that run on other nodes than its owner (`shared::conf::overlap`). They run on the
-//! next owner during a move, or on every node of the failover domain. A service with `copies="all"` consists only of
-//! copies, and has no owner.
+//! Copies: resources of a service that run on other nodes than its owner (`model::conf::services::overlap`). They run
+//! on the next owner during a move, or on every node of the failover domain. A service with `copies="all"` consists
+//! only of copies, and has no owner.
 
 use std::collections::BTreeMap;
 
+use model::conf::types::Conf;
+use model::ids::{NodeId, ServiceName};
+use model::status::Failure;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
-use shared::conf::model::Conf;
-use shared::ids::{NodeId, ServiceName};
-use shared::status::Failure;
 
 /// The copies of one service.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use shared::conf::model::{Conf, Service};
-use shared::feature::Feature;
-use shared::ids::{NodeId, ServiceName};
-use shared::placement::constraints::{Breach, unmet_requirement};
-use shared::status::Reason;
-use shared::text::ServiceState;
+use model::conf::types::{Conf, Service};
+use model::feature::Feature;
+use model::ids::{NodeId, ServiceName};
+use model::placement::constraints::{Breach, unmet_requirement};
+use model::rhel6_text::ServiceState;
+use model::status::Reason;
 
 use crate::state::copies::{CopyState, is_in_domain};
 use crate::state::dependency;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use shared::conf::model::{Conf, Service};
-use shared::ids::ServiceName;
-use shared::text::ServiceState;
+use model::conf::types::{Conf, Service};
+use model::ids::ServiceName;
+use model::rhel6_text::ServiceState;
 
 use crate::state::copies::{CopyState, is_in_domain};
 use crate::state::replicated::ReplicatedState;

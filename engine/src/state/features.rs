@@ -1,10 +1,10 @@
-//! Which features the members support (`shared::feature`), and which ones the cluster cannot do without.
+//! Which features the members support (`model::feature`), and which ones the cluster cannot do without.
 
-use shared::conf::model::Conf;
-use shared::feature::{self, Feature};
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::conf::types::Conf;
+use model::feature::{self, Feature};
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Sentence;
 
 use crate::state::replicated::{ReplicatedState, node_name};
 
@@ -20,7 +20,7 @@ impl ReplicatedState {
         if protocol >= feature::PROTOCOL || !self.supports(Feature::UpgradeRequired) {
             return None;
         }
-        let offered = self.offer.as_ref().and_then(|offer| shared::conf::load_view(&offer.conf.text));
+        let offered = self.offer.as_ref().and_then(|offer| model::conf::load_view(&offer.conf.text));
         let configured = offered.iter().chain([conf]).find_map(|conf| feature::missing(conf, protocol));
         // Copies outlast the configuration that had them.
         let is_stopping = self.services.values().any(|record| record.copies.stopping_on().is_some());

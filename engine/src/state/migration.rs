@@ -1,11 +1,11 @@
 //! Which services can migrate, and where to.
 
-use shared::conf::model::{Conf, Service};
-use shared::feature::Feature;
-use shared::ids::NodeId;
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::text::ResultCode;
+use model::conf::types::{Conf, Service};
+use model::feature::Feature;
+use model::ids::NodeId;
+use model::rhel6_text::ResultCode;
+use model::sentence;
+use model::sentence::Sentence;
 
 use crate::state::placement::{Load, eligible_nodes};
 use crate::state::replicated::{ReplicatedState, node_name};

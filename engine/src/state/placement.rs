@@ -1,23 +1,23 @@
-//! Which nodes can run a service (`shared::placement::rules`), and which of them is the best (`Rank`).
+//! Which nodes can run a service (`model::placement::rules`), and which of them is the best (`Rank`).
 
 use std::cell::{Cell, OnceCell};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::agents::footprint::ServiceConflict;
-use shared::conf::model::{Conf, Service};
-use shared::conf::placement::Dimension;
-use shared::conf::prerequisite;
-use shared::feature::Feature;
-use shared::ids::{NodeId, ServiceName};
-use shared::placement::constraints::{self, SoftRuleScore};
-use shared::placement::rules::{self, Veto};
-use shared::placement::usage::{Position, Usage};
-pub use shared::placement::{RatingContext, RatingLevel, level};
-use shared::placement::{is_allowed, promotion};
-use shared::sentence::Sentence;
-use shared::status::MoreTargets;
-use shared::text::ServiceState;
+use model::agents::footprint::ServiceConflict;
+use model::conf::services::placement::Dimension;
+use model::conf::services::prerequisites;
+use model::conf::types::{Conf, Service};
+use model::feature::Feature;
+use model::ids::{NodeId, ServiceName};
+use model::placement::constraints::{self, SoftRuleScore};
+use model::placement::rules::{self, Veto};
+use model::placement::usage::{Position, Usage};
+pub use model::placement::{RatingContext, RatingLevel, level};
+use model::placement::{is_allowed, promotion};
+use model::rhel6_text::ServiceState;
+use model::sentence::Sentence;
+use model::status::MoreTargets;
 
 use crate::state::reachability::Reachability;
 use crate::state::record::ServiceRecord;
@@ -216,7 +216,7 @@ impl Usage for Load<'_> {
     }
 
     fn attribute(&self, node: NodeId, name: &str) -> Option<&str> {
-        let is_ignored = prerequisite::is_attribute(name) && !self.state.supports(Feature::Prerequisites);
+        let is_ignored = prerequisites::is_attribute(name) && !self.state.supports(Feature::Prerequisites);
         self.state.attribute(self.conf, node, name).filter(|_| !is_ignored)
     }
 

@@ -1,11 +1,11 @@
 //! Where services are, and where they are going. The placement rules count a moving service on its next node, so that
 //! no other service takes its place meanwhile.
 
-use shared::conf::model::Conf;
-use shared::ids::{NodeId, ServiceName};
-use shared::placement::usage::Position;
-use shared::status::Command;
-use shared::text::ServiceState;
+use model::conf::types::Conf;
+use model::ids::{NodeId, ServiceName};
+use model::placement::usage::Position;
+use model::rhel6_text::ServiceState;
+use model::status::Command;
 
 use crate::state::record::ServiceRecord;
 use crate::state::replicated::ReplicatedState;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use shared::ids::{NodeId, Time};
-use shared::status::TargetStatus;
+use model::ids::{NodeId, Time};
+use model::status::TargetStatus;
 
 /// The number of changes that are kept. Older ones are removed; no move is based on a period that is no longer covered.
 const CHANGES_MAX: usize = 32;

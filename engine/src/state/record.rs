@@ -4,14 +4,14 @@
 
 use std::collections::BTreeSet;
 
+use model::conf::types::Service;
+use model::ids::{Epoch, NodeId, NodeName, ResourceName, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{Command, Failure, Reason, Request, ResourceStatus};
 use serde::{Deserialize, Serialize};
-use shared::conf::model::Service;
-use shared::ids::{Epoch, NodeId, NodeName, ResourceName, Time};
-use shared::status::{Command, Failure, Reason, Request, ResourceStatus};
-use shared::text::ServiceState;
 
 use crate::state::copies::{Copies, CopyState};
-use crate::state::replication::Replication;
+use crate::state::databases::replication::Replication;
 use crate::types::{AfterStop, Intent};
 
 /// One service. The groups are flattened, because released members expect one JSON object.

@@ -1,11 +1,11 @@
-//! Names of renamed services (`shared::conf::renames`): which renames are possible, and what an old name means.
+//! Names of renamed services (`model::conf::changes::renames`): which renames are possible, and what an old name means.
 
-use shared::conf::model::Conf;
-use shared::conf::renames;
-use shared::feature::Feature;
-use shared::ids::ServiceName;
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::conf::changes::renames;
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::ServiceName;
+use model::sentence;
+use model::sentence::Sentence;
 
 use crate::state::replicated::ReplicatedState;
 

@@ -1,12 +1,12 @@
-//! Services with `<replicated>` (`shared::conf::replicated`). Unlike other always-ready resources, their copies start
-//! before the service has an owner, because the agents choose the primary among running copies.
+//! Services with `<replicated>` (`model::conf::services::replicated`). Unlike other always-ready resources, their
+//! copies start before the service has an owner, because the agents choose the primary among running copies.
 
-use shared::attributes::ban_name;
-use shared::conf::model::{Conf, Service};
-use shared::conf::replicated;
-use shared::ids::NodeId;
-use shared::status::Reason;
-use shared::text::ServiceState;
+use model::attributes::ban_name;
+use model::conf::services::replicated;
+use model::conf::types::{Conf, Service};
+use model::ids::NodeId;
+use model::rhel6_text::ServiceState;
+use model::status::Reason;
 
 use crate::state::record::ServiceRecord;
 use crate::state::replicated::ReplicatedState;

@@ -5,21 +5,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::attributes::Attributes;
+use model::conf::changes::renames::Renames;
+use model::conf::finding::Severity;
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ServiceName, Time};
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{Command, Outcome};
 use serde::{Deserialize, Serialize};
-use shared::attributes::Attributes;
-use shared::conf::finding::Severity;
-use shared::conf::model::Conf;
-use shared::conf::renames::Renames;
-use shared::feature::Feature;
-use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ServiceName, Time};
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::status::{Command, Outcome};
 
-use crate::state::leftovers::Leftovers;
-use crate::state::losses::{FenceConfirmation, LostNode};
+use crate::state::fencing::losses::{FenceConfirmation, LostNode};
+use crate::state::fencing::watchdogs::{WatchdogPromise, watchdog_method};
+use crate::state::removed_resources::Leftovers;
 use crate::state::services::Services;
-use crate::state::watchdogs::{WatchdogPromise, watchdog_method};
 use crate::types::{Branch, Claim, ConfText, Doubts, Incarnation, Intent, Intents, Proofs};
 
 /// The shared state.
@@ -132,7 +132,7 @@ pub struct StoredConf {
 pub struct RequestRecord {
     pub id: RequestId,
     pub command: Command,
-    pub refused: Option<shared::status::Refusal>,
+    pub refused: Option<model::status::Refusal>,
     pub outcome: Option<Outcome>,
 }
 
@@ -245,7 +245,7 @@ impl ReplicatedState {
     /// The configuration that members validate a new one against; existing errors are ignored. `Err`: why the new one
     /// is refused.
     pub(crate) fn accept(&self, now: &Conf, text: &str) -> Result<Conf, String> {
-        let (next, _) = shared::conf::load(text).accept_after(&self.conf.text).map_err(|findings| {
+        let (next, _) = model::conf::load(text).accept_after(&self.conf.text).map_err(|findings| {
             let errors = findings.into_iter().filter(|finding| finding.severity == Severity::Error);
             let errors: Vec<String> = errors.map(|finding| finding.text.into()).collect();
             format!("the configuration has errors: {}", errors.join("; "))
@@ -259,7 +259,7 @@ impl ReplicatedState {
 
     /// Whether a new configuration without the node is being activated.
     pub(crate) fn is_being_taken_out(&self, node: NodeId) -> bool {
-        let offered = self.offer.as_ref().and_then(|offer| shared::conf::load_view(&offer.conf.text));
+        let offered = self.offer.as_ref().and_then(|offer| model::conf::load_view(&offer.conf.text));
         offered.is_some_and(|conf| conf.node_by_id(node).is_none())
     }
 

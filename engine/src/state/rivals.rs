@@ -1,13 +1,13 @@
-//! Services that need the same address, disk or server files (`shared::agents::footprint`). RHEL 6 ignored the second
+//! Services that need the same address, disk or server files (`model::agents::footprint`). RHEL 6 ignored the second
 //! use of a disk. Here, the service that is second in cluster.conf does not start while the first one may run.
 
-use shared::agents::footprint::ServiceConflict;
-use shared::conf::model::Conf;
-use shared::ids::{NodeId, ServiceName};
-use shared::text::ServiceState;
+use model::agents::footprint::ServiceConflict;
+use model::conf::types::Conf;
+use model::ids::{NodeId, ServiceName};
+use model::rhel6_text::ServiceState;
 
-use crate::state::leftovers;
 use crate::state::record::ActiveRequest;
+use crate::state::removed_resources;
 use crate::state::replicated::ReplicatedState;
 
 /// The service that prevents this one from running on any node.
@@ -15,7 +15,7 @@ pub(crate) fn precedes(state: &ReplicatedState, conf: &Conf, service: &ServiceNa
     let mut rivals = conf.rivals.get(service).into_iter().flatten().filter(|rival| rival.anywhere);
     let known =
         rivals.find(|rival| runs(state, &rival.service) || (rival.is_first && may_start(state, &rival.service)));
-    known.cloned().or_else(|| leftovers::rival(&state.leftovers, conf, service))
+    known.cloned().or_else(|| removed_resources::rival(&state.leftovers, conf, service))
 }
 
 /// The service that is first and runs on another node: both were started by a release that did not compare them.

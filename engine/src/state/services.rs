@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 use std::ops::{Deref, DerefMut};
 
+use model::ids::{NodeId, ServiceName};
 use serde::{Deserialize, Serialize, Serializer};
-use shared::ids::{NodeId, ServiceName};
 
 use crate::state::record::ServiceRecord;
 

@@ -9,10 +9,10 @@ use engine::{
     ActiveRequest, AfterStop, Branch, Claim, ConfText, CopyReport, Decision, DecisionMessage, Incarnation, JobPurpose,
     LostNode, Member, Offer, PrimaryVacancy, ReplicatedState, Replication, RosterChange, ServiceRecord, ViewTag,
 };
-use shared::conf::model::Conf;
-use shared::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, RequestId, ServiceName, Time};
-use shared::status::{Command, Reason, Request};
-use shared::text::ServiceState;
+use model::conf::types::Conf;
+use model::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, RequestId, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{Command, Reason, Request};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -79,7 +79,7 @@ fn cluster(state: ServiceState, owner: Option<NodeId>) -> ReplicatedState {
 /// The configuration of a state; without services if its text is empty.
 fn view(state: &ReplicatedState) -> Conf {
     let text = Some(state.conf.text.as_str()).filter(|text| !text.is_empty());
-    shared::conf::load_view(text.unwrap_or("<cluster name='c' config_version='1'/>")).expect("a valid configuration")
+    model::conf::load_view(text.unwrap_or("<cluster name='c' config_version='1'/>")).expect("a valid configuration")
 }
 
 fn with_services(mut state: ReplicatedState, services: &str) -> ReplicatedState {
@@ -319,7 +319,7 @@ fn watchdog_fences_only_an_armed_victim_after_the_whole_wait() {
             decision,
             reason: Reason::New,
         };
-        let conf = shared::conf::load_view(text).unwrap();
+        let conf = model::conf::load_view(text).unwrap();
         check(state, &conf, Proposal::Decide(N1, &decide)).map_or_else(|unlawful| unlawful.rule, |()| 0)
     };
     let promise = |timeout_ms, lease_ms, restarting| engine::WatchdogPromise {

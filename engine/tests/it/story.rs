@@ -8,10 +8,10 @@ use engine::{
     Action, Branch, ConfText, Decision, DecisionMessage, Engine, Event, GroupMember, Incarnation, LeftReason, Message,
     OfferId, Operation, PROTOCOL, SILENT_FOUNDER_MS, law,
 };
-use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, RequestId, ServiceName, Time};
-use shared::socket::PutConfResult;
-use shared::status::{Answer, Command, FactKind, FactSeverity, Placement, Reason, Request, ResourceState};
-use shared::text::ServiceState;
+use model::control_socket::PutConfResult;
+use model::ids::{BootId, ConfDigest, ConfVersion, NodeId, RequestId, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{Answer, Command, FactKind, FactSeverity, Placement, Reason, Request, ResourceState};
 
 const CONF: &str = r#"<?xml version="1.0"?>
 <cluster name="alpha" config_version="1">
@@ -33,7 +33,7 @@ const CONF: &str = r#"<?xml version="1.0"?>
 "#;
 
 fn booted(node: NodeId, text: &str) -> Event {
-    let conf = ConfText { version: ConfVersion(1), digest: shared::conf::digest(text), text: text.into() };
+    let conf = ConfText { version: ConfVersion(1), digest: model::conf::digest(text), text: text.into() };
     let (incarnation, boot) = (Incarnation(u64::from(node.0)), BootId(format!("boot-{node}")));
     Event::Booted { node, incarnation, boot, conf, intents: None, started: BTreeMap::new() }
 }
@@ -329,7 +329,7 @@ fn a_joiner_whose_cluster_conf_differs_under_the_same_version_takes_the_one_in_f
     bus.stored.clear();
     bus.start(NodeId(3), Engine::new(law::check), &CONF.replace("10.0.0.100/24", "10.0.0.200/24"));
     assert!(bus.engines[&NodeId(3)].replicated().is_some(), "it has joined");
-    assert_eq!(bus.stored, [(NodeId(3), shared::conf::digest(CONF))]);
+    assert_eq!(bus.stored, [(NodeId(3), model::conf::digest(CONF))]);
 }
 
 #[test]
@@ -820,7 +820,7 @@ fn majority_expects_quorum_until_corosync_has_counted_its_ring() {
 }
 
 fn offer(text: &str, digest_of: &str) -> Event {
-    let conf = ConfText { version: ConfVersion(2), digest: shared::conf::digest(digest_of), text: text.into() };
+    let conf = ConfText { version: ConfVersion(2), digest: model::conf::digest(digest_of), text: text.into() };
     let message = Box::new(Message::ConfOffer { at: Time(1_000_000), conf, origin: "test".into() });
     Event::Delivered { from: NodeId(2), message }
 }
@@ -844,7 +844,7 @@ fn stored_configuration_must_match_the_offer() {
 
     let stored = |digest_of: &str| Event::ConfStored {
         version: ConfVersion(2),
-        digest: shared::conf::digest(digest_of),
+        digest: model::conf::digest(digest_of),
         stored: Ok(()),
     };
     assert_eq!(multicasts(&bus.ask(1, stored(&other))), Vec::<&Message>::new(), "another text of this version");
@@ -974,7 +974,7 @@ fn requests_that_are_refused_are_forgotten_too() {
 }
 
 /// Sets these attributes on `apache:www` and fails its check. Returns the owner's status of the service.
-fn shown_after_a_failure(attributes: &str) -> shared::status::ServiceStatus {
+fn shown_after_a_failure(attributes: &str) -> model::status::ServiceStatus {
     let mut bus = Bus::boot(3);
     let text = CONF
         .replace("config_version=\"1\"", "config_version=\"2\"")

@@ -4,14 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use management::judgement::health::is_down;
+use management::health::is_down;
+use model::rhel6_text::ServiceState;
+use model::status::{ClusterStatus, ServiceStatus};
 use schemars::JsonSchema;
-use shared::status::{ClusterStatus, ServiceStatus};
-use shared::text::ServiceState;
 
 use crate::incidents::{Incident, Outage, Span};
-use crate::repo::availability::{Changes, Downtime, DowntimeKind, TrackedPeriod};
-use crate::repo::events::Event;
+use crate::repo::history::availability::{Changes, Downtime, DowntimeKind, TrackedPeriod};
+use crate::repo::history::events::Event;
 
 /// Shorter observation gaps do not count as unknown, because the members report the missed events.
 pub const GAP_MS: i64 = 120_000;
@@ -31,7 +31,7 @@ pub struct AvailabilityInput<'a> {
     pub incidents: &'a [Incident],
 }
 
-fn ms(time: shared::ids::Time) -> i64 {
+fn ms(time: model::ids::Time) -> i64 {
     i64::try_from(time.0).unwrap_or(i64::MAX)
 }
 
@@ -398,11 +398,11 @@ impl AvailabilityRecord {
 
 #[cfg(test)]
 mod tests {
-    use shared::ids::{NodeId, ServiceName, Time};
-    use shared::status::{Phase, Quorum, Reason};
+    use model::ids::{NodeId, ServiceName, Time};
+    use model::status::{Phase, Quorum, Reason};
 
     use super::*;
-    use crate::repo::events::EventData;
+    use crate::repo::history::events::EventData;
 
     const MINUTE: i64 = 60_000;
 

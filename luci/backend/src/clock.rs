@@ -2,9 +2,9 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use shared::ids::Time;
-use shared::sentence;
-use shared::sentence::Text;
+use model::ids::Time;
+use model::sentence;
+use model::sentence::Text;
 use time::macros::format_description;
 use time::{OffsetDateTime, UtcOffset};
 

@@ -26,7 +26,7 @@ pub(crate) async fn run(app: App) {
     loop {
         changes.mark_unchanged();
         if let Err(error) = pass(&app, &mut handled).await {
-            tracing::warn!(error = shared::chain(&error), "cannot read the clusters");
+            tracing::warn!(error = model::chain(&error), "cannot read the clusters");
         }
         sleep(PAUSE).await;
         let next = handled.values().map(|(_, again)| *again).min().unwrap_or_else(|| Instant::now() + EVERY);
@@ -62,7 +62,7 @@ async fn pass(app: &App, handled: &mut HandledRevisions) -> Result<(), RepoError
         }
         // An error in one cluster does not block the others.
         let held = follow(app, &cluster).await.unwrap_or_else(|error| {
-            tracing::warn!(cluster = cluster.name, error = shared::chain(&error), "cannot record the incidents");
+            tracing::warn!(cluster = cluster.name, error = model::chain(&error), "cannot record the incidents");
             None
         });
         handled.insert(cluster.id, (revision, Instant::now() + held.map_or(EVERY, |held| held.min(EVERY))));

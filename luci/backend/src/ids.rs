@@ -23,7 +23,7 @@ row_id!(
     ClusterId(i64)
 );
 row_id!(
-    /// A node in luci's database. Not `shared::ids::NodeId`, which is the node's number in cluster.conf.
+    /// A node in luci's database. Not `model::ids::NodeId`, which is the node's number in cluster.conf.
     NodeRow(i64)
 );
 row_id!(

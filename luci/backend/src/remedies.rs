@@ -1,9 +1,9 @@
 //! Where the console carries out the remedy of a problem. Used for buttons, and for links in notifications.
 
-use management::judgement::health::Remedy;
-use shared::status::Command;
+use management::health::Remedy;
+use model::status::Command;
 
-use crate::repo::users::Role;
+use crate::repo::accounts::users::Role;
 use crate::url::part;
 
 /// A page to open, or a form to submit.
@@ -22,13 +22,12 @@ pub fn destination(cluster: &str, remedy: &Remedy) -> Destination {
         form: None,
         role: Some(role),
     };
-    let of_node =
-        |role, node: &shared::ids::NodeName, rest| page(role, format!("/nodes/{}{rest}", part(node.as_str())));
-    let request = |service: &shared::ids::ServiceName, ask: &str| Destination {
+    let of_node = |role, node: &model::ids::NodeName, rest| page(role, format!("/nodes/{}{rest}", part(node.as_str())));
+    let request = |service: &model::ids::ServiceName, ask: &str| Destination {
         form: Some(vec![("ask", ask.into()), ("from", "overview".into()), ("preview", "on".into())]),
         ..page(Role::Operator, format!("/services/{}/request", part(service.as_str())))
     };
-    let of_copy = |role, service: &shared::ids::ServiceName, node: &shared::ids::NodeName, verb: &str| {
+    let of_copy = |role, service: &model::ids::ServiceName, node: &model::ids::NodeName, verb: &str| {
         page(role, format!("/services/{}/{verb}?node={}", part(service.as_str()), crate::url::encode(node.as_str())))
     };
     match remedy {

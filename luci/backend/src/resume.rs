@@ -9,7 +9,7 @@ pub async fn resume(app: &App) -> Result<(), RepoError> {
     for cluster in app.repo.clusters().await? {
         app.watchers.start(cluster.id).await?;
         if let Err(error) = Box::pin(app.refresh_health(&cluster)).await {
-            tracing::warn!(cluster = cluster.name, error = shared::chain(&error), "cannot read the stored problems");
+            tracing::warn!(cluster = cluster.name, error = model::chain(&error), "cannot read the stored problems");
         }
     }
     start_background_work(app);

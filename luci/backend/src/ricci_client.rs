@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use client::{Pool, Timeouts};
 use management::wire::api::RicciInfo;
-use shared::ids::NodeName;
+use model::ids::NodeName;
 
 pub use calls::RicciError;
 pub use client::{Ricci, StatusStream};
@@ -22,7 +22,7 @@ type Result<T> = std::result::Result<T, RicciError>;
 
 impl From<tls::TlsError> for RicciError {
     fn from(error: tls::TlsError) -> Self {
-        Self::Tls(shared::chain(&error))
+        Self::Tls(model::chain(&error))
     }
 }
 

@@ -14,14 +14,14 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use management::wire::api::{AgentSummary, ConfDocument, ConfOnDisk, DaemonState, NodeReport, ProblemCode, path};
-use shared::agents::metadata::{AgentClass, AgentSchema, parse};
-use shared::conf::{digest, load};
-use shared::ids::{BootId, NodeName, ServiceName};
-use shared::status::{
+use model::agents::metadata::{AgentClass, AgentSchema, parse};
+use model::conf::{digest, load};
+use model::ids::{BootId, NodeName, ServiceName};
+use model::placement::why::{Assumption, Explanation};
+use model::rhel6_text::ServiceState;
+use model::status::{
     ClusterStatus, Fact, FactKind, FactSeverity, Reason, ServiceStatus, StreamItem, StreamPosition, Subject,
 };
-use shared::text::ServiceState;
-use shared::why::{Assumption, Explanation};
 use tokio::sync::broadcast;
 
 use crate::fake::{Fake, FakeNode, FakeService, World, now, problem, serve};

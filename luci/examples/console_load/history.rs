@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use backend::clock;
-use luci::settings::Store;
+use luci::options::Store;
 use sqlx::{PgPool, SqlitePool};
 
 use crate::cluster::VERSION;

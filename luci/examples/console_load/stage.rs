@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use axum::http::Method;
+use backend::repo::accounts::sessions::SessionOrigin;
+use backend::repo::accounts::users::Role;
 use backend::repo::clusters::ClusterState;
 use backend::repo::nodes::NewNode;
-use backend::repo::sessions::SessionOrigin;
-use backend::repo::users::Role;
 use backend::{app::App, tls, tokens};
 use luci::http::{AccessRule, Route, routes};
+use luci::options::Store;
 use luci::server;
-use luci::settings::Store;
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt as _;
 

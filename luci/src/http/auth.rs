@@ -13,19 +13,20 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use axum_extra::extract::CookieJar;
-use backend::app::access::{Scope, check_role};
+use backend::app::accounts::access::{Scope, check_role};
+use backend::app::tasks::lifecycle;
 use backend::app::{App, AppError, Principal};
 use backend::language::{self, Language};
+use backend::repo::accounts::users::Role;
 use backend::repo::clusters::Cluster;
-use backend::repo::users::Role;
 use backend::tokens;
 use management::wire::api::schemas::BodyType;
+use model::ids::ServiceName;
 use schemars::JsonSchema;
-use shared::ids::ServiceName;
 
-use super::api::once;
+use super::api::idempotency;
 use super::api::problem::ApiError;
-use super::error::PageError;
+use super::layout::error::PageError;
 use super::session::{SESSION_COOKIE, address, browser};
 use super::state::RouterState;
 use crate::connections::ConnectionSlot;
@@ -210,7 +211,7 @@ async fn enter(State(auth): State<AuthState>, params: RawPathParams, mut request
     match admit(&auth, &params, &parts, api).await {
         Ok(who) => {
             request = Request::from_parts(parts, body);
-            let key = if api { once::key(&request) } else { None };
+            let key = if api { idempotency::key(&request) } else { None };
             if let Some(who) = who.clone() {
                 if let Some(place) = request.extensions().get::<ConnectionSlot>() {
                     place.free();
@@ -218,7 +219,7 @@ async fn enter(State(auth): State<AuthState>, params: RawPathParams, mut request
                 request.extensions_mut().insert(who);
             }
             match (who, key) {
-                (Some(who), Some(key)) => once::once(&auth.app, &who, key, request, next).await,
+                (Some(who), Some(key)) => idempotency::once(&auth.app, &who, key, request, next).await,
                 _ => next.run(request).await,
             }
         }
@@ -283,7 +284,7 @@ async fn admit(
             }
             let needs = match auth.rule {
                 AccessRule::Task(needs) => needs,
-                _ => backend::app::tasks::role_to_cancel(&who, &task),
+                _ => lifecycle::role_to_cancel(&who, &task),
             };
             check_role(who.role(), needs)?;
         }

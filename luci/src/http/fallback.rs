@@ -5,10 +5,10 @@ use axum::extract::Request;
 use axum::http::{StatusCode, Uri, header};
 use axum::middleware::Next;
 use axum::response::{Html, IntoResponse, Response};
-use views::error::ErrorPage;
+use views::layout::error::ErrorPage;
 
 use super::api::problem::{self, ApiError};
-use super::error::{PageError, TOO_LARGE};
+use super::layout::error::{PageError, TOO_LARGE};
 
 pub(super) async fn not_found(uri: Uri) -> Response {
     tracing::debug!(%uri, "no such page");

@@ -12,43 +12,44 @@ use axum::Extension;
 use axum::extract::{Path, Query, State};
 use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
-use backend::app::logs::LogChoice;
+use backend::app::history::logs::LogChoice;
 use backend::app::{App, AppError, Principal};
 use backend::language;
+use backend::repo::accounts::users::Role;
 use backend::repo::clusters::Cluster;
-use backend::repo::events::EventFilter;
-use backend::repo::users::Role;
+use backend::repo::history::events::EventFilter;
 use backend::watcher::Snapshot;
 use futures_util::Stream;
+use model::conf::types::Conf;
+use model::ids::{ConfVersion, RequestId, ServiceName};
 use serde::{Deserialize, Serialize};
-use shared::conf::model::Conf;
-use shared::ids::{ConfVersion, RequestId, ServiceName};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use views::FlashPanel;
-use views::connectivity::ConnectivityPanel;
-use views::drafts::RolloutPanel;
-use views::head::HeadPanel;
+use views::configuration::drafts::RolloutPanel;
+use views::health::readiness;
+use views::layout::header::HeadPanel;
 use views::lists::List;
 use views::lists::domains::{OrderPanel, services_of};
-use views::matrix::{History, MatrixPanel, digest};
-use views::usage::UsagePanel;
+use views::nodes::connectivity::ConnectivityPanel;
+use views::nodes::usage::UsagePanel;
+use views::overview::matrix::{History, MatrixPanel, digest};
 
-use super::error::PageError;
-use super::pages::{known_conf, request_flash, snapshot};
-use super::parts::checks::checks_panel;
-use super::parts::clusters::ClustersQuery;
-use super::parts::fence_tests::standings_panel;
-use super::parts::lists::{list, moves_panel, sources};
-use super::parts::logs::logs_panel;
-use super::parts::notifications::notifications_panel;
-use super::parts::overview::{
+use super::clusters::panels::ClustersQuery;
+use super::fencing::fence_tests_panel::standings_panel;
+use super::health::checks_panel::checks_panel;
+use super::history::logs_panel::logs_panel;
+use super::history::notifications_panel::notifications_panel;
+use super::layout::error::PageError;
+use super::layout::page::{known_conf, request_flash, snapshot};
+use super::layout::sidebar::{MenuCache, MenuData};
+use super::lists::panels::{list, moves_panel, sources};
+use super::overview::panels::{
     events_panel, head_panel, history, incidents_panel, requests_panel, tiles_panel, trouble_panel,
 };
-use super::parts::services::containers_card;
-use super::parts::storage::storage_panel;
 use super::resources::balancer::balancer_now;
-use super::side::{MenuCache, MenuData};
+use super::services::panels::containers_card;
+use super::storage::panels::storage_panel;
 
 /// Changes within this time are combined into one update.
 const SETTLE: Duration = Duration::from_millis(40);
@@ -163,8 +164,8 @@ pub(super) async fn home_stream(
         let (app, tab, asked) = (drawing.clone(), tab.clone(), asked.clone());
         async move {
             let html = match tab.as_str() {
-                "clusters" => crate::http::parts::clusters::clusters_panel(&app, &who, &asked).await?.render()?,
-                "tasks" => crate::http::parts::tasks::tasks_panel(&app, &who).await?.render()?,
+                "clusters" => crate::http::clusters::panels::clusters_panel(&app, &who, &asked).await?.render()?,
+                "tasks" => crate::http::tasks::panels::tasks_panel(&app, &who).await?.render()?,
                 "notifications" if who.access.everywhere() == Some(Role::Administrator) => {
                     notifications_panel(&app, &who).await?.render()?
                 }
@@ -183,11 +184,11 @@ pub(super) async fn task_stream(
 ) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, PageError> {
     let changes = app.watchers.subscribe_any();
     let drawing = app.clone();
-    let here = crate::http::parts::tasks::cluster_of(&app, &id).await?.map(|cluster| cluster.name);
+    let here = crate::http::tasks::panels::cluster_of(&app, &id).await?.map(|cluster| cluster.name);
     Ok(stream(app, sides, who, Menu { tab: "tasks".into(), here }, changes, StreamOptions::default(), move |who| {
         let (app, id) = (drawing.clone(), id.clone());
         async move {
-            let html = crate::http::parts::tasks::task_panel(&app, &who, &id).await?.render()?;
+            let html = crate::http::tasks::panels::task_panel(&app, &who, &id).await?.render()?;
             Ok(vec![PagePart::Drawn { id: "panel-task".to_owned(), html }])
         }
     }))
@@ -223,18 +224,18 @@ async fn cluster_parts(
                 });
                 continue;
             }
-            "watchdog" => crate::http::parts::watchdog::drawn_panel(app, cluster).await?,
+            "watchdog" => crate::http::fencing::watchdog_panel::drawn_panel(app, cluster).await?,
             "standings" => standings_panel(app, cluster, wanted.node.as_deref()).await?.render()?,
             "trouble" => trouble_panel(app, who, cluster, &snapshot).await?.render()?,
             "tiles" => tiles_panel(app, who, cluster, &snapshot).await?.render()?,
             "incidents" => incidents_panel(app, cluster).await?.with_logs(&cluster.name, who).render()?,
             "drill" => match &wanted.drill {
-                Some(id) => crate::http::parts::drills::drill_panel(app, who, cluster, id).await?.render()?,
+                Some(id) => crate::http::health::drills_panel::drill_panel(app, who, cluster, id).await?.render()?,
                 None => continue,
             },
             "requests" => requests_panel(app, cluster).await?.render()?,
             "storage" => storage_panel(app, who, cluster).await?.render()?,
-            "verdict" => views::readiness::VerdictPanel::new(who, &cluster.name, &snapshot).render()?,
+            "verdict" => readiness::VerdictPanel::new(who, &cluster.name, &snapshot).render()?,
             "checks" => checks_panel(app, who, cluster).await?.render()?,
             "events" => events_panel(app, cluster, &filter(wanted)).await?.with_logs(&cluster.name, who).render()?,
             "list" => {
@@ -245,7 +246,7 @@ async fn cluster_parts(
             "connectivity" => ConnectivityPanel::new(&snapshot, known_conf(app, cluster).await?.as_deref()).render()?,
             "node" => match &wanted.node {
                 Some(node) => {
-                    let panel = crate::http::parts::nodes::node_panel(app, who, cluster, node, &snapshot).await?;
+                    let panel = crate::http::nodes::panels::node_panel(app, who, cluster, node, &snapshot).await?;
                     parts.push(PagePart::Drawn { id: "panel-system".to_owned(), html: panel.system().render()? });
                     panel.render()?
                 }
@@ -253,7 +254,7 @@ async fn cluster_parts(
             },
             "graphs" => match &wanted.node {
                 Some(node) => {
-                    crate::http::parts::nodes::graphs_panel(app, cluster, node, wanted.hours).await?.render()?
+                    crate::http::nodes::panels::graphs_panel(app, cluster, node, wanted.hours).await?.render()?
                 }
                 None => continue,
             },
@@ -271,7 +272,7 @@ async fn cluster_parts(
             // Each resource is a separate part: redrawing the whole tree would move its buttons while the user clicks.
             "states" => {
                 let Some(service) = &wanted.service else { continue };
-                for part in crate::http::parts::services::resource_states(app, cluster, service, &snapshot).await? {
+                for part in crate::http::services::panels::resource_states(app, cluster, service, &snapshot).await? {
                     let html = part.render()?;
                     parts.push(PagePart::Drawn { id: part.id, html });
                 }
@@ -289,10 +290,10 @@ async fn cluster_parts(
             "service" => match &wanted.service {
                 Some(service) => {
                     let panel =
-                        crate::http::parts::services::service_panel(app, who, cluster, service, &snapshot).await?;
+                        crate::http::services::panels::service_panel(app, who, cluster, service, &snapshot).await?;
                     parts.push(PagePart::Drawn { id: "panel-requests".to_owned(), html: panel.requests.render()? });
                     parts.push(PagePart::Drawn { id: "panel-status".to_owned(), html: panel.cards().render()? });
-                    let html = crate::http::parts::services::uptime_panel(app, cluster, service).await?.render()?;
+                    let html = crate::http::services::panels::uptime_panel(app, cluster, service).await?.render()?;
                     parts.push(PagePart::Drawn { id: "panel-uptime".to_owned(), html });
                     panel.render()?
                 }
@@ -550,7 +551,7 @@ where
             let news = match parts.and_then(|parts| Ok(reader.news(parts)?)) {
                 Ok(news) => news,
                 Err(error) => {
-                    tracing::warn!(error = shared::chain(&error), "a live update cannot be drawn");
+                    tracing::warn!(error = model::chain(&error), "a live update cannot be drawn");
                     return;
                 }
             };

@@ -8,7 +8,7 @@ use backend::clock;
 use management::formats::openmetrics::CONTENT_TYPE;
 
 use super::api::problem::ApiError;
-use super::pages::snapshot;
+use super::layout::page::snapshot;
 use crate::metrics::{MetricsInput, render};
 
 pub(super) async fn metrics(State(app): State<App>, who: Principal) -> Result<Response, ApiError> {

@@ -2,66 +2,29 @@
 //! and render a view or redirect. GET requests change nothing, and every form contains the session's CSRF token. One
 //! table lists all routes with their required roles (`routes`), and `auth` enforces them.
 
-mod account;
+pub mod accounts;
 mod api;
 mod assets;
-mod audit;
 mod auth;
-mod availability;
-mod bulk;
-mod checks;
-mod cluster_tags;
 mod clusters;
-mod conf;
-mod consequences;
-mod deletions;
-mod destroy;
-mod diagnosis;
-mod drafts;
-mod drills;
-mod error;
-mod events;
-mod factors;
-mod failover_domains;
+mod configuration;
 mod fallback;
-mod fence_devices;
-mod fence_key;
-mod fence_methods;
-mod fence_setup;
-mod fence_tests;
-mod fenced_nodes;
-mod forms;
-mod guide;
-mod import;
+mod fencing;
+mod health;
+mod history;
+mod layout;
+mod lists;
 mod live;
-pub mod login;
-mod logs;
-mod maintenance;
-mod managers;
 mod metrics;
-mod network_work;
 mod nodes;
-mod notifications;
 mod overview;
-mod pages;
-mod parts;
 mod placement;
-mod predictions;
 pub mod resources;
-mod risks;
 mod services;
 mod session;
-mod settings;
-mod side;
 mod state;
 mod storage;
-mod submit;
-mod survival;
 mod tasks;
-mod users;
-mod versions;
-mod watchdog;
-mod witness;
 
 use std::time::Duration;
 
@@ -70,7 +33,7 @@ use axum::http::{HeaderName, HeaderValue, header};
 use axum::{Router, middleware};
 use backend::app::App;
 use backend::proxies;
-use backend::repo::users::Role;
+use backend::repo::accounts::users::Role;
 use tower_http::csrf::CsrfLayer;
 use tower_http::set_header::SetResponseHeaderLayer;
 use tower_http::trace::TraceLayer;
@@ -79,7 +42,7 @@ use self::auth::{get, post};
 use self::state::RouterState;
 
 pub use auth::{AccessRule, Route};
-pub use error::PageError;
+pub use layout::error::PageError;
 pub use session::{PostedForm, SESSION_COOKIE};
 
 /// Maximum size of a form: a cluster.conf of 1 MiB with every byte escaped.
@@ -105,7 +68,7 @@ pub fn routes() -> Vec<Route> {
 
 /// The router of the server.
 pub fn router(app: App) -> Router {
-    let sides = axum::Extension(side::MenuCache::default());
+    let sides = axum::Extension(layout::sidebar::MenuCache::default());
     let clients = middleware::from_fn_with_state(app.proxies.clone(), proxies::find_client);
     let pages =
         auth::behind_the_door(&app, routes()).fallback(fallback::not_found).layer(sides).with_state(RouterState(app));
@@ -139,109 +102,121 @@ fn entrance() -> Vec<Route> {
     vec![
         get("/static/{*path}", AccessRule::Open, assets::asset),
         get("/favicon.ico", AccessRule::Open, assets::favicon),
-        get("/login", AccessRule::Open, login::login_form),
-        post("/login", AccessRule::Open, login::login),
-        post("/login/code", AccessRule::Open, login::login_code),
-        post("/logout", AccessRule::Entering, login::logout),
-        get("/setup", AccessRule::Open, login::setup_form),
-        post("/setup", AccessRule::Open, login::setup),
-        get("/", AccessRule::Account, clusters::home),
-        get("/clusters", AccessRule::Account, clusters::clusters),
-        post("/clusters-order", AccessRule::Account, clusters::order_clusters),
-        get("/create-cluster", AccessRule::Luci(ADMINISTRATOR), clusters::create_form),
-        post("/create-cluster", AccessRule::Luci(ADMINISTRATOR), clusters::create),
-        get("/add-cluster", AccessRule::Luci(ADMINISTRATOR), clusters::add_form),
-        post("/add-cluster", AccessRule::Luci(ADMINISTRATOR), clusters::add),
-        get("/import-heartbeat", AccessRule::Luci(ADMINISTRATOR), import::heartbeat_form),
-        post("/import-heartbeat", AccessRule::Luci(ADMINISTRATOR), import::heartbeat_submit),
-        get("/import-pacemaker", AccessRule::Luci(ADMINISTRATOR), import::pacemaker_form),
-        post("/import-pacemaker", AccessRule::Luci(ADMINISTRATOR), import::pacemaker_submit),
+        get("/login", AccessRule::Open, accounts::login::login_form),
+        post("/login", AccessRule::Open, accounts::login::login),
+        post("/login/code", AccessRule::Open, accounts::login::login_code),
+        post("/logout", AccessRule::Entering, accounts::login::logout),
+        get("/setup", AccessRule::Open, accounts::login::setup_form),
+        post("/setup", AccessRule::Open, accounts::login::setup),
+        get("/", AccessRule::Account, clusters::pages::home),
+        get("/clusters", AccessRule::Account, clusters::pages::clusters),
+        post("/clusters-order", AccessRule::Account, clusters::pages::order_clusters),
+        get("/create-cluster", AccessRule::Luci(ADMINISTRATOR), clusters::pages::create_form),
+        post("/create-cluster", AccessRule::Luci(ADMINISTRATOR), clusters::pages::create),
+        get("/add-cluster", AccessRule::Luci(ADMINISTRATOR), clusters::pages::add_form),
+        post("/add-cluster", AccessRule::Luci(ADMINISTRATOR), clusters::pages::add),
+        get("/import-heartbeat", AccessRule::Luci(ADMINISTRATOR), clusters::import::heartbeat_form),
+        post("/import-heartbeat", AccessRule::Luci(ADMINISTRATOR), clusters::import::heartbeat_submit),
+        get("/import-pacemaker", AccessRule::Luci(ADMINISTRATOR), clusters::import::pacemaker_form),
+        post("/import-pacemaker", AccessRule::Luci(ADMINISTRATOR), clusters::import::pacemaker_submit),
         get("/events-stream", AccessRule::Account, live::home_stream),
-        get("/tasks", AccessRule::Account, tasks::task_list),
-        get("/tasks/{task}", AccessRule::Task(VIEWER), tasks::task),
+        get("/tasks", AccessRule::Account, tasks::pages::task_list),
+        get("/tasks/{task}", AccessRule::Task(VIEWER), tasks::pages::task),
         get("/tasks/{task}/login", AccessRule::Task(ADMINISTRATOR), services::templates::login),
-        post("/tasks/{task}/confirm", AccessRule::Task(ADMINISTRATOR), tasks::confirm_task),
-        post("/tasks/{task}/retry", AccessRule::Task(ADMINISTRATOR), tasks::retry_task),
-        post("/tasks/{task}/give-up", AccessRule::OwnTask, tasks::give_up_task),
-        post("/tasks/{task}/hand-back", AccessRule::Task(ADMINISTRATOR), tasks::hand_back),
-        post("/tasks/{task}/stop", AccessRule::Task(ADMINISTRATOR), maintenance::stop),
+        post("/tasks/{task}/confirm", AccessRule::Task(ADMINISTRATOR), tasks::pages::confirm_task),
+        post("/tasks/{task}/retry", AccessRule::Task(ADMINISTRATOR), tasks::pages::retry_task),
+        post("/tasks/{task}/give-up", AccessRule::OwnTask, tasks::pages::give_up_task),
+        post("/tasks/{task}/hand-back", AccessRule::Task(ADMINISTRATOR), tasks::pages::hand_back),
+        post("/tasks/{task}/stop", AccessRule::Task(ADMINISTRATOR), nodes::maintenance::stop),
         get("/tasks/{task}/events-stream", AccessRule::Task(VIEWER), live::task_stream),
         get("/metrics", AccessRule::Account, metrics::metrics),
-        get("/audit", AccessRule::Account, audit::audit),
-        get("/audit/file", AccessRule::Account, audit::audit_file),
-        get("/notifications", AccessRule::Luci(ADMINISTRATOR), notifications::notifications),
-        get("/add-notification", AccessRule::Luci(ADMINISTRATOR), notifications::add_form),
-        post("/add-notification", AccessRule::Luci(ADMINISTRATOR), notifications::add),
-        get("/notifications/{channel}", AccessRule::Luci(ADMINISTRATOR), notifications::channel),
-        post("/notifications/{channel}", AccessRule::Luci(ADMINISTRATOR), notifications::change),
-        post("/notifications/{channel}/test", AccessRule::Luci(ADMINISTRATOR), notifications::test),
-        post("/notifications/{channel}/remove", AccessRule::Luci(ADMINISTRATOR), notifications::remove),
-        post("/notification-messages/{message}/resend", AccessRule::Luci(ADMINISTRATOR), notifications::resend),
-        get("/users", AccessRule::Luci(ADMINISTRATOR), users::users),
-        post("/users", AccessRule::Luci(ADMINISTRATOR), users::add_user),
-        post("/users-second-factor", AccessRule::Luci(ADMINISTRATOR), factors::demand),
-        get("/users/{name}", AccessRule::Luci(ADMINISTRATOR), users::user),
-        post("/users/{name}/roles", AccessRule::Luci(ADMINISTRATOR), users::set_roles),
-        post("/users/{name}/password", AccessRule::Luci(ADMINISTRATOR), users::reset_password),
-        post("/users/{name}/second-factor/remove", AccessRule::Luci(ADMINISTRATOR), factors::remove_of),
-        post("/users/{name}/sessions/{session}/end", AccessRule::Luci(ADMINISTRATOR), users::end_session),
-        post("/users/{name}/tokens/{token}/revoke", AccessRule::Luci(ADMINISTRATOR), users::revoke_token),
-        post("/users/{name}/remove", AccessRule::Luci(ADMINISTRATOR), users::remove_user),
-        get("/account", AccessRule::Account, account::account),
-        post("/account/password", AccessRule::Account, account::change_password),
-        post("/account/preferences", AccessRule::Account, account::set_preferences),
-        get("/account/second-factor", AccessRule::Entering, factors::factor),
-        post("/account/second-factor/begin", AccessRule::Entering, factors::begin),
-        post("/account/second-factor/confirm", AccessRule::Entering, factors::confirm),
-        post("/account/second-factor/remove", AccessRule::Account, factors::remove),
-        post("/account/sessions/{session}/end", AccessRule::Account, account::end_session),
-        post("/account/tokens", AccessRule::Account, account::add_token),
-        post("/account/tokens/{token}/revoke", AccessRule::Account, account::revoke_token),
+        get("/audit", AccessRule::Account, history::audit::audit),
+        get("/audit/file", AccessRule::Account, history::audit::audit_file),
+        get("/notifications", AccessRule::Luci(ADMINISTRATOR), history::notifications::notifications),
+        get("/add-notification", AccessRule::Luci(ADMINISTRATOR), history::notifications::add_form),
+        post("/add-notification", AccessRule::Luci(ADMINISTRATOR), history::notifications::add),
+        get("/notifications/{channel}", AccessRule::Luci(ADMINISTRATOR), history::notifications::channel),
+        post("/notifications/{channel}", AccessRule::Luci(ADMINISTRATOR), history::notifications::change),
+        post("/notifications/{channel}/test", AccessRule::Luci(ADMINISTRATOR), history::notifications::test),
+        post("/notifications/{channel}/remove", AccessRule::Luci(ADMINISTRATOR), history::notifications::remove),
+        post(
+            "/notification-messages/{message}/resend",
+            AccessRule::Luci(ADMINISTRATOR),
+            history::notifications::resend,
+        ),
+        get("/users", AccessRule::Luci(ADMINISTRATOR), accounts::users::users),
+        post("/users", AccessRule::Luci(ADMINISTRATOR), accounts::users::add_user),
+        post("/users-second-factor", AccessRule::Luci(ADMINISTRATOR), accounts::factors::demand),
+        get("/users/{name}", AccessRule::Luci(ADMINISTRATOR), accounts::users::user),
+        post("/users/{name}/roles", AccessRule::Luci(ADMINISTRATOR), accounts::users::set_roles),
+        post("/users/{name}/password", AccessRule::Luci(ADMINISTRATOR), accounts::users::reset_password),
+        post("/users/{name}/second-factor/remove", AccessRule::Luci(ADMINISTRATOR), accounts::factors::remove_of),
+        post("/users/{name}/sessions/{session}/end", AccessRule::Luci(ADMINISTRATOR), accounts::users::end_session),
+        post("/users/{name}/tokens/{token}/revoke", AccessRule::Luci(ADMINISTRATOR), accounts::users::revoke_token),
+        post("/users/{name}/remove", AccessRule::Luci(ADMINISTRATOR), accounts::users::remove_user),
+        get("/account", AccessRule::Account, accounts::preferences::account),
+        post("/account/password", AccessRule::Account, accounts::preferences::change_password),
+        post("/account/preferences", AccessRule::Account, accounts::preferences::set_preferences),
+        get("/account/second-factor", AccessRule::Entering, accounts::factors::factor),
+        post("/account/second-factor/begin", AccessRule::Entering, accounts::factors::begin),
+        post("/account/second-factor/confirm", AccessRule::Entering, accounts::factors::confirm),
+        post("/account/second-factor/remove", AccessRule::Account, accounts::factors::remove),
+        post("/account/sessions/{session}/end", AccessRule::Account, accounts::preferences::end_session),
+        post("/account/tokens", AccessRule::Account, accounts::preferences::add_token),
+        post("/account/tokens/{token}/revoke", AccessRule::Account, accounts::preferences::revoke_token),
     ]
 }
 
 fn cluster_pages() -> Vec<Route> {
     vec![
-        get("/clusters/{cluster}", AccessRule::Cluster(VIEWER), overview::overview),
+        get("/clusters/{cluster}", AccessRule::Cluster(VIEWER), overview::pages::overview),
         get("/clusters/{cluster}/events-stream", AccessRule::Cluster(VIEWER), live::cluster_stream),
-        get("/clusters/{cluster}/remove", AccessRule::Cluster(ADMINISTRATOR), clusters::remove_form),
-        post("/clusters/{cluster}/remove", AccessRule::Cluster(ADMINISTRATOR), clusters::remove),
+        get("/clusters/{cluster}/remove", AccessRule::Cluster(ADMINISTRATOR), clusters::pages::remove_form),
+        post("/clusters/{cluster}/remove", AccessRule::Cluster(ADMINISTRATOR), clusters::pages::remove),
         post("/clusters/{cluster}/lock", AccessRule::Cluster(OPERATOR), services::requests::lock),
-        get("/clusters/{cluster}/events", AccessRule::Cluster(VIEWER), events::events),
-        get("/clusters/{cluster}/events/file", AccessRule::Cluster(VIEWER), events::events_file),
-        get("/clusters/{cluster}/logs", AccessRule::Cluster(OPERATOR), logs::logs),
-        get("/clusters/{cluster}/support-bundle", AccessRule::Cluster(OPERATOR), logs::bundle_form),
-        post("/clusters/{cluster}/support-bundle", AccessRule::Cluster(OPERATOR), logs::bundle),
-        get("/clusters/{cluster}/availability", AccessRule::Cluster(VIEWER), availability::availability),
-        get("/clusters/{cluster}/availability/file", AccessRule::Cluster(VIEWER), availability::availability_file),
-        get("/clusters/{cluster}/diagnosis", AccessRule::Cluster(VIEWER), diagnosis::diagnosis),
-        get("/clusters/{cluster}/checks", AccessRule::Cluster(VIEWER), checks::checks),
-        post("/clusters/{cluster}/checks", AccessRule::Cluster(OPERATOR), checks::check),
-        post("/clusters/{cluster}/check-again", AccessRule::Cluster(OPERATOR), checks::check_again),
-        get("/clusters/{cluster}/risks", AccessRule::Cluster(VIEWER), risks::risks),
-        post("/clusters/{cluster}/risks", AccessRule::Cluster(ADMINISTRATOR), risks::change),
-        get("/clusters/{cluster}/storage", AccessRule::Cluster(VIEWER), storage::storage),
-        post("/clusters/{cluster}/storage", AccessRule::Cluster(ADMINISTRATOR), storage::change_storage),
-        post("/clusters/{cluster}/planned-work", AccessRule::Cluster(OPERATOR), notifications::planned_work),
-        get("/clusters/{cluster}/set-up", AccessRule::Cluster(VIEWER), guide::guide),
-        get("/clusters/{cluster}/survival", AccessRule::Cluster(VIEWER), survival::survival),
-        get("/clusters/{cluster}/drills", AccessRule::Cluster(VIEWER), drills::list),
-        get("/clusters/{cluster}/drills/{task}", AccessRule::Cluster(VIEWER), drills::report),
-        post("/clusters/{cluster}/drills/{task}/abort", AccessRule::Cluster(ADMINISTRATOR), drills::abort),
-        get("/clusters/{cluster}/start-drill", AccessRule::Cluster(ADMINISTRATOR), drills::confirm),
-        post("/clusters/{cluster}/start-drill", AccessRule::Cluster(ADMINISTRATOR), drills::start),
-        get("/clusters/{cluster}/what-if", AccessRule::Cluster(VIEWER), predictions::what_if),
-        get("/clusters/{cluster}/services/{service}/why", AccessRule::Cluster(VIEWER), predictions::service_why),
-        get("/clusters/{cluster}/nodes/{node}/why", AccessRule::Cluster(VIEWER), predictions::node_why),
+        get("/clusters/{cluster}/events", AccessRule::Cluster(VIEWER), history::events::events),
+        get("/clusters/{cluster}/events/file", AccessRule::Cluster(VIEWER), history::events::events_file),
+        get("/clusters/{cluster}/logs", AccessRule::Cluster(OPERATOR), history::logs::logs),
+        get("/clusters/{cluster}/support-bundle", AccessRule::Cluster(OPERATOR), history::logs::bundle_form),
+        post("/clusters/{cluster}/support-bundle", AccessRule::Cluster(OPERATOR), history::logs::bundle),
+        get("/clusters/{cluster}/availability", AccessRule::Cluster(VIEWER), history::availability::availability),
+        get(
+            "/clusters/{cluster}/availability/file",
+            AccessRule::Cluster(VIEWER),
+            history::availability::availability_file,
+        ),
+        get("/clusters/{cluster}/diagnosis", AccessRule::Cluster(VIEWER), health::diagnosis::diagnosis),
+        get("/clusters/{cluster}/checks", AccessRule::Cluster(VIEWER), health::checks::checks),
+        post("/clusters/{cluster}/checks", AccessRule::Cluster(OPERATOR), health::checks::check),
+        post("/clusters/{cluster}/check-again", AccessRule::Cluster(OPERATOR), health::checks::check_again),
+        get("/clusters/{cluster}/risks", AccessRule::Cluster(VIEWER), health::risks::risks),
+        post("/clusters/{cluster}/risks", AccessRule::Cluster(ADMINISTRATOR), health::risks::change),
+        get("/clusters/{cluster}/storage", AccessRule::Cluster(VIEWER), storage::pages::storage),
+        post("/clusters/{cluster}/storage", AccessRule::Cluster(ADMINISTRATOR), storage::pages::change_storage),
+        post("/clusters/{cluster}/planned-work", AccessRule::Cluster(OPERATOR), history::notifications::planned_work),
+        get("/clusters/{cluster}/set-up", AccessRule::Cluster(VIEWER), clusters::guide::guide),
+        get("/clusters/{cluster}/survival", AccessRule::Cluster(VIEWER), health::survival::survival),
+        get("/clusters/{cluster}/drills", AccessRule::Cluster(VIEWER), health::drills::list),
+        get("/clusters/{cluster}/drills/{task}", AccessRule::Cluster(VIEWER), health::drills::report),
+        post("/clusters/{cluster}/drills/{task}/abort", AccessRule::Cluster(ADMINISTRATOR), health::drills::abort),
+        get("/clusters/{cluster}/start-drill", AccessRule::Cluster(ADMINISTRATOR), health::drills::confirm),
+        post("/clusters/{cluster}/start-drill", AccessRule::Cluster(ADMINISTRATOR), health::drills::start),
+        get("/clusters/{cluster}/what-if", AccessRule::Cluster(VIEWER), health::predictions::what_if),
+        get(
+            "/clusters/{cluster}/services/{service}/why",
+            AccessRule::Cluster(VIEWER),
+            health::predictions::service_why,
+        ),
+        get("/clusters/{cluster}/nodes/{node}/why", AccessRule::Cluster(VIEWER), health::predictions::node_why),
         get("/clusters/{cluster}/nodes", AccessRule::Cluster(VIEWER), nodes::nodes),
-        post("/clusters/{cluster}/nodes-order", AccessRule::Cluster(OPERATOR), nodes::orders::order_nodes),
+        post("/clusters/{cluster}/nodes-order", AccessRule::Cluster(OPERATOR), nodes::actions::order_nodes),
         post(
             "/clusters/{cluster}/services-request",
             AccessRule::SomeServices(OPERATOR),
             services::requests::request_services,
         ),
-        get("/clusters/{cluster}/maintenance", AccessRule::Cluster(ADMINISTRATOR), maintenance::form),
-        post("/clusters/{cluster}/maintenance", AccessRule::Cluster(ADMINISTRATOR), maintenance::start),
+        get("/clusters/{cluster}/maintenance", AccessRule::Cluster(ADMINISTRATOR), nodes::maintenance::form),
+        post("/clusters/{cluster}/maintenance", AccessRule::Cluster(ADMINISTRATOR), nodes::maintenance::start),
         get("/clusters/{cluster}/add-node", AccessRule::Cluster(ADMINISTRATOR), nodes::pairing::add_form),
         post("/clusters/{cluster}/add-node", AccessRule::Cluster(ADMINISTRATOR), nodes::pairing::add),
         get("/clusters/{cluster}/nodes/{node}", AccessRule::Cluster(VIEWER), nodes::node),
@@ -251,24 +226,32 @@ fn cluster_pages() -> Vec<Route> {
         post(
             "/clusters/{cluster}/nodes/{node}/fence-methods",
             AccessRule::Cluster(ADMINISTRATOR),
-            fence_methods::edit_methods,
+            fencing::fence_methods::edit_methods,
         ),
         get(
             "/clusters/{cluster}/nodes/{node}/fence-instance",
             AccessRule::Cluster(VIEWER),
-            fence_methods::fence_instance,
+            fencing::fence_methods::fence_instance,
         ),
         post(
             "/clusters/{cluster}/nodes/{node}/fence-instance",
             AccessRule::Cluster(ADMINISTRATOR),
-            fence_methods::edit_fence_instance,
+            fencing::fence_methods::edit_fence_instance,
         ),
-        get("/clusters/{cluster}/nodes/{node}/fence-test", AccessRule::Cluster(VIEWER), fence_tests::fence_test),
-        post("/clusters/{cluster}/nodes/{node}/fence-test", AccessRule::Cluster(OPERATOR), fence_tests::run_fence_test),
-        get("/clusters/{cluster}/nodes/{node}/delete", AccessRule::Cluster(ADMINISTRATOR), nodes::orders::delete_form),
-        post("/clusters/{cluster}/nodes/{node}/delete", AccessRule::Cluster(ADMINISTRATOR), nodes::orders::delete),
-        get("/clusters/{cluster}/nodes/{node}/{order}", AccessRule::Cluster(OPERATOR), nodes::orders::order_form),
-        post("/clusters/{cluster}/nodes/{node}/{order}", AccessRule::Cluster(OPERATOR), nodes::orders::order),
+        get(
+            "/clusters/{cluster}/nodes/{node}/fence-test",
+            AccessRule::Cluster(VIEWER),
+            fencing::fence_tests::fence_test,
+        ),
+        post(
+            "/clusters/{cluster}/nodes/{node}/fence-test",
+            AccessRule::Cluster(OPERATOR),
+            fencing::fence_tests::run_fence_test,
+        ),
+        get("/clusters/{cluster}/nodes/{node}/delete", AccessRule::Cluster(ADMINISTRATOR), nodes::actions::delete_form),
+        post("/clusters/{cluster}/nodes/{node}/delete", AccessRule::Cluster(ADMINISTRATOR), nodes::actions::delete),
+        get("/clusters/{cluster}/nodes/{node}/{order}", AccessRule::Cluster(OPERATOR), nodes::actions::order_form),
+        post("/clusters/{cluster}/nodes/{node}/{order}", AccessRule::Cluster(OPERATOR), nodes::actions::order),
         get("/clusters/{cluster}/services", AccessRule::Cluster(VIEWER), services::services),
         get("/clusters/{cluster}/add-service", AccessRule::Cluster(ADMINISTRATOR), services::form::create_form),
         post("/clusters/{cluster}/add-service", AccessRule::Cluster(ADMINISTRATOR), services::form::create),
@@ -350,10 +333,10 @@ fn cluster_pages() -> Vec<Route> {
 fn everyday_pages() -> Vec<Route> {
     const ADMIN: AccessRule = AccessRule::Cluster(ADMINISTRATOR);
     vec![
-        get("/clusters/{cluster}/tags", ADMIN, cluster_tags::form),
-        post("/clusters/{cluster}/tags", ADMIN, cluster_tags::set),
-        get("/clusters/{cluster}/destroy", AccessRule::Luci(ADMINISTRATOR), destroy::form),
-        post("/clusters/{cluster}/destroy", AccessRule::Luci(ADMINISTRATOR), destroy::destroy),
+        get("/clusters/{cluster}/tags", ADMIN, clusters::tags::form),
+        post("/clusters/{cluster}/tags", ADMIN, clusters::tags::set),
+        get("/clusters/{cluster}/destroy", AccessRule::Luci(ADMINISTRATOR), clusters::destroy::form),
+        post("/clusters/{cluster}/destroy", AccessRule::Luci(ADMINISTRATOR), clusters::destroy::destroy),
         post("/clusters/{cluster}/services-tags", ADMIN, services::tags::change_several),
         get("/clusters/{cluster}/services/{service}/tags", ADMIN, services::tags::form),
         post("/clusters/{cluster}/services/{service}/tags", ADMIN, services::tags::set),
@@ -366,72 +349,108 @@ fn everyday_pages() -> Vec<Route> {
 
 fn configuration_pages() -> Vec<Route> {
     vec![
-        get("/clusters/{cluster}/fence-devices", AccessRule::Cluster(VIEWER), fence_devices::list),
-        get("/clusters/{cluster}/add-fence-device", AccessRule::Cluster(ADMINISTRATOR), fence_devices::create_form),
-        post("/clusters/{cluster}/add-fence-device", AccessRule::Cluster(ADMINISTRATOR), fence_devices::create),
-        get("/clusters/{cluster}/fence-devices/{name}", AccessRule::Cluster(VIEWER), fence_devices::show_device),
-        post("/clusters/{cluster}/fence-devices/{name}", AccessRule::Cluster(ADMINISTRATOR), fence_devices::edit),
+        get("/clusters/{cluster}/fence-devices", AccessRule::Cluster(VIEWER), fencing::fence_devices::list),
+        get(
+            "/clusters/{cluster}/add-fence-device",
+            AccessRule::Cluster(ADMINISTRATOR),
+            fencing::fence_devices::create_form,
+        ),
+        post(
+            "/clusters/{cluster}/add-fence-device",
+            AccessRule::Cluster(ADMINISTRATOR),
+            fencing::fence_devices::create,
+        ),
+        get(
+            "/clusters/{cluster}/fence-devices/{name}",
+            AccessRule::Cluster(VIEWER),
+            fencing::fence_devices::show_device,
+        ),
+        post(
+            "/clusters/{cluster}/fence-devices/{name}",
+            AccessRule::Cluster(ADMINISTRATOR),
+            fencing::fence_devices::edit,
+        ),
         post(
             "/clusters/{cluster}/fence-devices/{name}/delete",
             AccessRule::Cluster(ADMINISTRATOR),
-            fence_devices::delete,
+            fencing::fence_devices::delete,
         ),
         get(
             "/clusters/{cluster}/fence-devices/{name}/delete",
             AccessRule::Cluster(ADMINISTRATOR),
-            deletions::fence_device,
+            configuration::deletions::fence_device,
         ),
-        get("/clusters/{cluster}/network-work", AccessRule::Cluster(ADMINISTRATOR), network_work::form),
-        post("/clusters/{cluster}/network-work", AccessRule::Cluster(ADMINISTRATOR), network_work::set),
-        get("/clusters/{cluster}/managers", AccessRule::Cluster(ADMINISTRATOR), managers::list),
-        post("/clusters/{cluster}/managers", AccessRule::Cluster(ADMINISTRATOR), managers::revoke),
-        get("/clusters/{cluster}/witness", AccessRule::Cluster(ADMINISTRATOR), witness::form),
-        post("/clusters/{cluster}/witness", AccessRule::Cluster(ADMINISTRATOR), witness::set),
-        get("/clusters/{cluster}/witness/remove", AccessRule::Cluster(ADMINISTRATOR), witness::remove_form),
-        post("/clusters/{cluster}/witness/remove", AccessRule::Cluster(ADMINISTRATOR), witness::remove),
-        get("/clusters/{cluster}/set-up-fencing", AccessRule::Cluster(ADMINISTRATOR), fence_setup::form),
-        post("/clusters/{cluster}/set-up-fencing", AccessRule::Cluster(ADMINISTRATOR), fence_setup::save),
-        get("/clusters/{cluster}/fence-test", AccessRule::Cluster(OPERATOR), fence_tests::confirm_all),
-        post("/clusters/{cluster}/fence-test", AccessRule::Cluster(OPERATOR), fence_tests::test_all),
-        get("/clusters/{cluster}/watchdog", AccessRule::Cluster(VIEWER), watchdog::show),
-        post("/clusters/{cluster}/watchdog", AccessRule::Cluster(ADMINISTRATOR), watchdog::save),
-        post("/clusters/{cluster}/fence-key", AccessRule::Cluster(ADMINISTRATOR), fence_key::send_fence_key),
-        post("/clusters/{cluster}/fence-key/file", AccessRule::Cluster(ADMINISTRATOR), fence_key::download_fence_key),
-        post("/clusters/{cluster}/move-secrets", AccessRule::Cluster(ADMINISTRATOR), fence_devices::move_secrets),
-        get("/clusters/{cluster}/failover-domains", AccessRule::Cluster(VIEWER), failover_domains::domains),
+        get("/clusters/{cluster}/network-work", AccessRule::Cluster(ADMINISTRATOR), clusters::network_work::form),
+        post("/clusters/{cluster}/network-work", AccessRule::Cluster(ADMINISTRATOR), clusters::network_work::set),
+        get("/clusters/{cluster}/managers", AccessRule::Cluster(ADMINISTRATOR), clusters::managers::list),
+        post("/clusters/{cluster}/managers", AccessRule::Cluster(ADMINISTRATOR), clusters::managers::revoke),
+        get("/clusters/{cluster}/witness", AccessRule::Cluster(ADMINISTRATOR), clusters::witness::form),
+        post("/clusters/{cluster}/witness", AccessRule::Cluster(ADMINISTRATOR), clusters::witness::set),
+        get("/clusters/{cluster}/witness/remove", AccessRule::Cluster(ADMINISTRATOR), clusters::witness::remove_form),
+        post("/clusters/{cluster}/witness/remove", AccessRule::Cluster(ADMINISTRATOR), clusters::witness::remove),
+        get("/clusters/{cluster}/set-up-fencing", AccessRule::Cluster(ADMINISTRATOR), fencing::fence_setup::form),
+        post("/clusters/{cluster}/set-up-fencing", AccessRule::Cluster(ADMINISTRATOR), fencing::fence_setup::save),
+        get("/clusters/{cluster}/fence-test", AccessRule::Cluster(OPERATOR), fencing::fence_tests::confirm_all),
+        post("/clusters/{cluster}/fence-test", AccessRule::Cluster(OPERATOR), fencing::fence_tests::test_all),
+        get("/clusters/{cluster}/watchdog", AccessRule::Cluster(VIEWER), fencing::watchdog::show),
+        post("/clusters/{cluster}/watchdog", AccessRule::Cluster(ADMINISTRATOR), fencing::watchdog::save),
+        post("/clusters/{cluster}/fence-key", AccessRule::Cluster(ADMINISTRATOR), fencing::fence_key::send_fence_key),
+        post(
+            "/clusters/{cluster}/fence-key/file",
+            AccessRule::Cluster(ADMINISTRATOR),
+            fencing::fence_key::download_fence_key,
+        ),
+        post(
+            "/clusters/{cluster}/move-secrets",
+            AccessRule::Cluster(ADMINISTRATOR),
+            fencing::fence_devices::move_secrets,
+        ),
+        get("/clusters/{cluster}/failover-domains", AccessRule::Cluster(VIEWER), placement::failover_domains::domains),
         get(
             "/clusters/{cluster}/add-failover-domain",
             AccessRule::Cluster(ADMINISTRATOR),
-            failover_domains::new_domain_form,
+            placement::failover_domains::new_domain_form,
         ),
         post(
             "/clusters/{cluster}/add-failover-domain",
             AccessRule::Cluster(ADMINISTRATOR),
-            failover_domains::create_domain,
+            placement::failover_domains::create_domain,
         ),
-        get("/clusters/{cluster}/failover-domains/{name}", AccessRule::Cluster(VIEWER), failover_domains::domain),
+        get(
+            "/clusters/{cluster}/failover-domains/{name}",
+            AccessRule::Cluster(VIEWER),
+            placement::failover_domains::domain,
+        ),
         post(
             "/clusters/{cluster}/failover-domains/{name}",
             AccessRule::Cluster(ADMINISTRATOR),
-            failover_domains::edit_domain,
+            placement::failover_domains::edit_domain,
         ),
         post(
             "/clusters/{cluster}/failover-domains/{name}/delete",
             AccessRule::Cluster(ADMINISTRATOR),
-            failover_domains::delete_domain,
+            placement::failover_domains::delete_domain,
         ),
         get(
             "/clusters/{cluster}/failover-domains/{name}/delete",
             AccessRule::Cluster(ADMINISTRATOR),
-            deletions::domain,
+            configuration::deletions::domain,
         ),
-        get("/clusters/{cluster}/placement", AccessRule::Cluster(VIEWER), placement::show),
-        post("/clusters/{cluster}/placement/relation", AccessRule::Cluster(ADMINISTRATOR), placement::add_relation),
-        post("/clusters/{cluster}/placement/condition", AccessRule::Cluster(ADMINISTRATOR), placement::add_condition),
-        post("/clusters/{cluster}/placement/delete", AccessRule::Cluster(ADMINISTRATOR), placement::delete),
-        post("/clusters/{cluster}/placement/nodes", AccessRule::Cluster(ADMINISTRATOR), placement::set_nodes),
-        get("/clusters/{cluster}/rebalance", AccessRule::Cluster(VIEWER), placement::rebalance_form),
-        post("/clusters/{cluster}/rebalance", AccessRule::Cluster(OPERATOR), placement::rebalance),
+        get("/clusters/{cluster}/placement", AccessRule::Cluster(VIEWER), placement::rules::show),
+        post(
+            "/clusters/{cluster}/placement/relation",
+            AccessRule::Cluster(ADMINISTRATOR),
+            placement::rules::add_relation,
+        ),
+        post(
+            "/clusters/{cluster}/placement/condition",
+            AccessRule::Cluster(ADMINISTRATOR),
+            placement::rules::add_condition,
+        ),
+        post("/clusters/{cluster}/placement/delete", AccessRule::Cluster(ADMINISTRATOR), placement::rules::delete),
+        post("/clusters/{cluster}/placement/nodes", AccessRule::Cluster(ADMINISTRATOR), placement::rules::set_nodes),
+        get("/clusters/{cluster}/rebalance", AccessRule::Cluster(VIEWER), placement::rules::rebalance_form),
+        post("/clusters/{cluster}/rebalance", AccessRule::Cluster(OPERATOR), placement::rules::rebalance),
         get("/clusters/{cluster}/resources", AccessRule::Cluster(VIEWER), resources::list),
         get("/clusters/{cluster}/add-resource", AccessRule::Cluster(ADMINISTRATOR), resources::create_form),
         post("/clusters/{cluster}/add-resource", AccessRule::Cluster(ADMINISTRATOR), resources::create),
@@ -445,48 +464,84 @@ fn configuration_pages() -> Vec<Route> {
         get(
             "/clusters/{cluster}/resources/{kind}/{name}/delete",
             AccessRule::Cluster(ADMINISTRATOR),
-            deletions::resource,
+            configuration::deletions::resource,
         ),
-        get("/clusters/{cluster}/configure", AccessRule::Cluster(VIEWER), versions::configure),
-        get("/clusters/{cluster}/configure/quorum", AccessRule::Cluster(VIEWER), settings::quorum),
-        post("/clusters/{cluster}/configure/quorum", AccessRule::Cluster(ADMINISTRATOR), settings::set_quorum),
-        get("/clusters/{cluster}/configure/network", AccessRule::Cluster(VIEWER), settings::network),
-        post("/clusters/{cluster}/configure/network", AccessRule::Cluster(ADMINISTRATOR), settings::set_network),
-        get("/clusters/{cluster}/configure/connectivity", AccessRule::Cluster(VIEWER), settings::connectivity_settings),
+        get("/clusters/{cluster}/configure", AccessRule::Cluster(VIEWER), configuration::versions::configure),
+        get("/clusters/{cluster}/configure/quorum", AccessRule::Cluster(VIEWER), configuration::settings::quorum),
+        post(
+            "/clusters/{cluster}/configure/quorum",
+            AccessRule::Cluster(ADMINISTRATOR),
+            configuration::settings::set_quorum,
+        ),
+        get("/clusters/{cluster}/configure/network", AccessRule::Cluster(VIEWER), configuration::settings::network),
+        post(
+            "/clusters/{cluster}/configure/network",
+            AccessRule::Cluster(ADMINISTRATOR),
+            configuration::settings::set_network,
+        ),
+        get(
+            "/clusters/{cluster}/configure/connectivity",
+            AccessRule::Cluster(VIEWER),
+            configuration::settings::connectivity_settings,
+        ),
         post(
             "/clusters/{cluster}/configure/connectivity",
             AccessRule::Cluster(ADMINISTRATOR),
-            settings::set_connectivity,
+            configuration::settings::set_connectivity,
         ),
-        get("/clusters/{cluster}/configure/logging", AccessRule::Cluster(VIEWER), settings::log_settings),
-        post("/clusters/{cluster}/configure/logging", AccessRule::Cluster(ADMINISTRATOR), settings::set_logging),
-        get("/clusters/{cluster}/configure/fence-daemon", AccessRule::Cluster(VIEWER), settings::fence_daemon),
+        get(
+            "/clusters/{cluster}/configure/logging",
+            AccessRule::Cluster(VIEWER),
+            configuration::settings::log_settings,
+        ),
+        post(
+            "/clusters/{cluster}/configure/logging",
+            AccessRule::Cluster(ADMINISTRATOR),
+            configuration::settings::set_logging,
+        ),
+        get(
+            "/clusters/{cluster}/configure/fence-daemon",
+            AccessRule::Cluster(VIEWER),
+            configuration::settings::fence_daemon,
+        ),
         post(
             "/clusters/{cluster}/configure/fence-daemon",
             AccessRule::Cluster(ADMINISTRATOR),
-            settings::set_fence_daemon,
+            configuration::settings::set_fence_daemon,
         ),
-        get("/clusters/{cluster}/configure/rgmanager", AccessRule::Cluster(VIEWER), settings::rgmanager),
-        post("/clusters/{cluster}/configure/rgmanager", AccessRule::Cluster(ADMINISTRATOR), settings::set_rgmanager),
-        get("/clusters/{cluster}/configure/versions/{version}", AccessRule::Cluster(VIEWER), versions::version),
+        get("/clusters/{cluster}/configure/rgmanager", AccessRule::Cluster(VIEWER), configuration::settings::rgmanager),
+        post(
+            "/clusters/{cluster}/configure/rgmanager",
+            AccessRule::Cluster(ADMINISTRATOR),
+            configuration::settings::set_rgmanager,
+        ),
+        get(
+            "/clusters/{cluster}/configure/versions/{version}",
+            AccessRule::Cluster(VIEWER),
+            configuration::versions::version,
+        ),
         post(
             "/clusters/{cluster}/configure/versions/{version}/bring-back",
             AccessRule::Cluster(ADMINISTRATOR),
-            versions::bring_back,
+            configuration::versions::bring_back,
         ),
         get(
             "/clusters/{cluster}/configure/versions/{version}/bring-back",
             AccessRule::Cluster(ADMINISTRATOR),
-            versions::confirm_bring_back,
+            configuration::versions::confirm_bring_back,
         ),
-        get("/clusters/{cluster}/configure/compare", AccessRule::Cluster(VIEWER), versions::compare),
-        get("/clusters/{cluster}/draft", AccessRule::Cluster(ADMINISTRATOR), drafts::review),
-        post("/clusters/{cluster}/draft/begin", AccessRule::Cluster(ADMINISTRATOR), drafts::begin),
-        post("/clusters/{cluster}/draft/undo", AccessRule::Cluster(ADMINISTRATOR), drafts::undo),
-        post("/clusters/{cluster}/draft/move", AccessRule::Cluster(ADMINISTRATOR), drafts::move_on),
-        post("/clusters/{cluster}/draft/apply", AccessRule::Cluster(ADMINISTRATOR), drafts::apply),
-        post("/clusters/{cluster}/draft/discard", AccessRule::Cluster(ADMINISTRATOR), drafts::discard),
-        get("/clusters/{cluster}/configure/text", AccessRule::Cluster(ADMINISTRATOR), versions::text_form),
-        post("/clusters/{cluster}/configure/text", AccessRule::Cluster(ADMINISTRATOR), versions::text),
+        get("/clusters/{cluster}/configure/compare", AccessRule::Cluster(VIEWER), configuration::versions::compare),
+        get("/clusters/{cluster}/draft", AccessRule::Cluster(ADMINISTRATOR), configuration::drafts::review),
+        post("/clusters/{cluster}/draft/begin", AccessRule::Cluster(ADMINISTRATOR), configuration::drafts::begin),
+        post("/clusters/{cluster}/draft/undo", AccessRule::Cluster(ADMINISTRATOR), configuration::drafts::undo),
+        post("/clusters/{cluster}/draft/move", AccessRule::Cluster(ADMINISTRATOR), configuration::drafts::move_on),
+        post("/clusters/{cluster}/draft/apply", AccessRule::Cluster(ADMINISTRATOR), configuration::drafts::apply),
+        post("/clusters/{cluster}/draft/discard", AccessRule::Cluster(ADMINISTRATOR), configuration::drafts::discard),
+        get(
+            "/clusters/{cluster}/configure/text",
+            AccessRule::Cluster(ADMINISTRATOR),
+            configuration::versions::text_form,
+        ),
+        post("/clusters/{cluster}/configure/text", AccessRule::Cluster(ADMINISTRATOR), configuration::versions::text),
     ]
 }

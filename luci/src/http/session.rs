@@ -10,8 +10,8 @@ use axum_extra::extract::cookie::{Cookie, SameSite};
 use backend::app::Principal;
 use backend::tokens;
 
-use super::error::PageError;
-use super::forms::Fields;
+use super::layout::error::PageError;
+use super::layout::forms::Fields;
 use super::state::RouterState;
 
 /// Name of the session cookie. The prefix `__Host-` restricts it to this host, TLS and all paths.

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use crate::fake::{Fake, FakeNode, PASSWORD};
-use crate::support::{Answer, Browser, PATIENCE, TestApp};
+use crate::support::console::{Answer, Browser, PATIENCE, TestApp};
 use axum::http::{Method, StatusCode};
-use backend::repo::access::NewApiToken;
-use backend::repo::users::Role;
+use backend::repo::accounts::access::NewApiToken;
+use backend::repo::accounts::users::Role;
 use backend::tokens;
 use futures_util::StreamExt as _;
 use luci::http::routes;

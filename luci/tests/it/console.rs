@@ -3,12 +3,13 @@
 use std::time::{Duration, Instant};
 
 use crate::fake::{Cable, Fake, FakeNode, PASSWORD};
-use crate::support::{Answer, Browser, PATIENCE, TestApp};
+use crate::support::console::{Answer, Browser, PATIENCE, TestApp};
 use axum::http::StatusCode;
-use backend::repo::users::Role;
+use backend::app::accounts::login;
+use backend::repo::accounts::users::Role;
 use futures_util::StreamExt as _;
-use shared::ids::NodeName;
-use shared::status::{FenceAttempt, FenceDeviceRun, FencingStatus, FencingStep};
+use model::ids::NodeName;
+use model::status::{FenceAttempt, FenceDeviceRun, FencingStatus, FencingStep};
 
 /// Fields of the creation form for these nodes.
 fn creation(name: &str, nodes: &[FakeNode], password: &str) -> Vec<(String, String)> {
@@ -68,7 +69,7 @@ async fn with_service() -> (TestApp, Fake, Vec<FakeNode>, Browser) {
 #[tokio::test]
 async fn the_one_time_link_makes_the_first_administrator_once() {
     let luci = TestApp::new().await;
-    let token = backend::app::login::setup_token(&luci.app.repo).await.expect("database").expect("nobody can log in");
+    let token = login::setup_token(&luci.app.repo).await.expect("database").expect("nobody can log in");
     let link = format!("/setup?token={token}");
     let mut browser = luci.browser();
     let form = browser.get(&link).await;
@@ -85,7 +86,7 @@ async fn the_one_time_link_makes_the_first_administrator_once() {
     assert_eq!(browser.get("/clusters").await.status, StatusCode::OK);
     let mut second = luci.browser();
     assert_eq!(second.get(&link).await.status, StatusCode::CONFLICT);
-    assert_eq!(backend::app::login::setup_token(&luci.app.repo).await.expect("database"), None);
+    assert_eq!(login::setup_token(&luci.app.repo).await.expect("database"), None);
 }
 
 #[tokio::test]
@@ -752,7 +753,7 @@ async fn a_fencing_that_fails_says_why_and_what_to_do_and_nothing_looks_well() {
         let service = world.services.get_mut("service:web").expect("service");
         service.owner = None;
         service.last = Some(NodeName("node3".into()));
-        service.state = shared::text::ServiceState::Stopped;
+        service.state = model::rhel6_text::ServiceState::Stopped;
         let run = FenceDeviceRun {
             device: "bmc3".into(),
             agent: "fence_ipmilan".into(),

@@ -2,11 +2,11 @@
 
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use backend::repo::users::Role;
+use backend::repo::accounts::users::Role;
 use tower::ServiceExt as _;
 
 use crate::simulated_demo::{add_cluster, router};
-use crate::support::TestApp;
+use crate::support::console::TestApp;
 
 #[tokio::test]
 async fn simulated_demo_is_healthy_and_marked() {

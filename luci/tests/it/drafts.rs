@@ -2,12 +2,12 @@
 //! one service without silently losing changes.
 
 use crate::fake::{Fake, FakeNode, PASSWORD};
-use crate::support::{Answer, Browser, TestApp};
+use crate::support::console::{Answer, Browser, TestApp};
 use axum::http::StatusCode;
-use backend::repo::users::Role;
-use backend::repo::versions::{ConfOrigin, StoredConf};
-use shared::ids::ConfVersion;
-use shared::text::ServiceState;
+use backend::repo::accounts::users::Role;
+use backend::repo::configuration::versions::{ConfOrigin, StoredConf};
+use model::ids::ConfVersion;
+use model::rhel6_text::ServiceState;
 
 const DRAFT: &str = "/clusters/alpha/draft";
 const CONFIGURE: &str = "/clusters/alpha/configure";
@@ -120,7 +120,7 @@ async fn save_on_a_node(luci: &TestApp, fake: &Fake, text: String) {
     let alpha = luci.app.cluster("alpha").await.expect("alpha").id;
     let by_hand = StoredConf {
         version: ConfVersion(3),
-        digest: shared::conf::digest(&text),
+        digest: model::conf::digest(&text),
         text,
         author: None,
         message: "changed outside luci".into(),

@@ -5,15 +5,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use backend::language::{AuditText, Language, Translatable, catalogue};
-use shared::conf::edit::Attributes;
-use shared::conf::elements::ELEMENTS;
-use shared::sentence::Text;
-use views::fields::Group;
-use views::settings::{
+use model::conf::edit::Attributes;
+use model::conf::elements::ELEMENTS;
+use model::sentence::Text;
+use views::components::fields::Group;
+use views::configuration::settings::{
     CMAN, FENCE_DAEMON, LINK, LOG_ALL, LOG_COROSYNC, LOG_LEVEL, LOG_RGMANAGER, PORT, QDEVICE, RM, TOTEM,
 };
 
-use crate::sources::{files, literals, root};
+use crate::support::sources::{files, literals, root};
 
 /// Folders whose texts appear on pages.
 const SPOKEN: &[&str] = &[
@@ -170,19 +170,19 @@ fn every_sentence_of_views_and_handlers_is_in_the_catalogue() {
     assert!(missing.is_empty(), "add these to every folder of locales/:\n{}", Vec::from_iter(missing).join("\n"));
 }
 
-/// Source files in `shared` that contain the texts and hints of findings.
+/// Source files below `shared/` that contain the texts and hints of findings.
 const FOUND: &[&str] = &[
-    "/conf/addresses.rs",
+    "/conf/services/addresses.rs",
     "/conf/check/",
-    "/conf/parse.rs",
-    "/conf/xml.rs",
+    "/conf/document/parse.rs",
+    "/conf/document/xml.rs",
     "/conf/view.rs",
     "/conf/mod.rs",
-    "/conf/validation.rs",
+    "/conf/agent_validation.rs",
     "/conf/edit/mod.rs",
     "/conf/edit/editor.rs",
     "/agent_differences.rs",
-    "/conf/ldirectord/",
+    "/conf/services/ldirectord/",
     "/agents/kinds/",
     "/agents/mapping.rs",
     "/heartbeat/",
@@ -226,7 +226,7 @@ fn all_sentences() -> BTreeSet<String> {
 
 /// The advice about failed nodes, as pages reword it.
 fn advice_beside_button() -> Vec<String> {
-    let files = ["shared/src/status/fencing.rs", "shared/management/src/judgement/health/nodes.rs"];
+    let files = ["shared/model/src/status/fencing.rs", "shared/management/src/health/nodes.rs"];
     let advice = files.into_iter().flat_map(|file| sentences(&read(&root().join(file))));
     advice.map(|text| text.replace("run: fence_ack_manual {name}", "confirm it.")).collect()
 }
@@ -261,7 +261,7 @@ fn patterns_for_earlier_releases_are_frozen() {
     for language in [Language::Simplified, Language::Traditional] {
         let file = read(&root().join("locales").join(language.folder()).join("released.toml"));
         let keys: String = file.lines().filter_map(|line| Some(line.split_once("\" = \"")?.0)).collect();
-        let digest = shared::conf::digest(&keys).0;
+        let digest = model::conf::digest(&keys).0;
         assert_eq!(&digest[..16], "58a52271210fd83b", "released texts never change: use sentence!");
     }
 }
@@ -312,7 +312,7 @@ fn findings_are_translated_as_checking_makes_them() {
         "</a>".to_owned(),
     ];
     for text in texts {
-        let findings = shared::conf::load(&text).findings;
+        let findings = model::conf::load(&text).findings;
         assert!(!findings.is_empty(), "{text}");
         for sentence in findings.iter().flat_map(|finding| [&finding.text, &finding.hint]) {
             let is_data = sentence.sentence().is_some() || known(sentence);

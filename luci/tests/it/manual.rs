@@ -1,7 +1,7 @@
 //! Checks that luci's manual page and shell completions match its command line. `UPDATE_EXPECT=1` regenerates them.
 
 use clap::CommandFactory as _;
-use luci::settings::Cli;
+use luci::options::Cli;
 
 #[test]
 fn the_list_of_options_in_the_manual_page_is_made_from_the_options() {

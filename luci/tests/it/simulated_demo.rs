@@ -13,10 +13,10 @@ use backend::ids::ClusterId;
 use backend::repo::clusters::ClusterState;
 use backend::repo::nodes::NewNode;
 use backend::tls::{self, Purpose};
-use shared::conf::{load, validation};
-use shared::ids::Time;
-use shared::status::Reason;
-use shared::text::ServiceState;
+use model::conf::{agent_validation, load};
+use model::ids::Time;
+use model::rhel6_text::ServiceState;
+use model::status::Reason;
 
 use crate::fake::{Fake, FakeService, now};
 
@@ -86,7 +86,7 @@ pub(crate) async fn add_fake_cluster(
         }
         world.proven.extend(NODES.map(|name| (name.to_owned(), Time(now().0 - 3_600_000))));
         world.fence_agents.insert("fence_ipmilan".into(), FENCE_AGENT.into());
-        for question in validation::questions(&loaded, None) {
+        for question in agent_validation::questions(&loaded, None) {
             world.resource_agents.insert(question.runner(), RESOURCE_AGENT.into());
         }
         for (service, owner) in loaded.conf.iter().flat_map(|conf| &conf.services).zip(NODES.into_iter().cycle()) {

@@ -3,89 +3,29 @@
 
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
-pub mod account;
-pub mod age;
-pub mod audit;
-pub mod availability;
-pub mod badge;
-pub mod checks;
+pub mod accounts;
 pub mod clusters;
-pub mod confirm;
-pub mod connectivity;
-pub mod csv;
-pub mod deletion;
-pub mod detection;
-pub mod diagnosis;
-pub mod domain_node;
-pub mod drafts;
-pub mod drbd;
-pub mod drills;
-pub mod error;
-pub mod event_filter;
-pub mod events;
-pub mod factors;
-pub mod failover_domains;
-pub mod fence_devices;
-pub mod fence_key;
-pub mod fence_methods;
-pub mod fence_tests;
-pub mod fields;
-pub mod form_errors;
-pub mod guide;
-pub mod head;
-pub mod import;
-pub mod incidents;
+pub mod components;
+pub mod configuration;
+pub mod fencing;
+pub mod health;
+pub mod history;
+pub mod layout;
 pub mod lists;
-pub mod login;
-pub mod logs;
-pub mod maintenance;
-pub mod managers;
-pub mod matrix;
-pub mod moves;
-pub mod named;
-pub mod network_work;
-pub mod node_row;
 pub mod nodes;
-pub mod notifications;
-pub mod offers;
 pub mod overview;
 pub mod placement;
-pub mod predictions;
-pub mod preferred;
-pub mod problem_panel;
-pub mod readiness;
-pub mod recovery_steps;
-pub mod remedies;
-pub mod requests;
 pub mod resources;
-pub mod risks;
-pub mod sbd;
-pub mod schema_form;
-pub mod search;
-pub mod service_type;
 pub mod services;
-pub mod sessions;
-pub mod settings;
-pub mod short_form;
-pub mod side;
 pub mod storage;
-pub mod survival;
 pub mod tasks;
-pub mod tiles;
-pub mod trouble;
-pub mod usage;
-pub mod users;
-pub mod versions;
-pub mod watchdog;
-pub mod weak_point;
-pub mod witness;
 
 use backend::app::Principal;
 use backend::language::{self, filters};
-use backend::repo::users::Role;
-use shared::sentence::Text;
+use backend::repo::accounts::users::Role;
+use model::sentence::Text;
 
-pub use side::SidePanel;
+pub use layout::sidebar::SidePanel;
 
 /// The frame of every page.
 #[derive(Debug, Clone)]
@@ -99,7 +39,7 @@ pub struct Shell {
     pub object: Option<String>,
     pub flash: Option<Flash>,
     /// The user's draft for the current cluster.
-    pub draft: Option<drafts::DraftLine>,
+    pub draft: Option<configuration::drafts::DraftLine>,
     /// Path of the event stream for this page.
     pub live: Option<String>,
 }
@@ -152,7 +92,7 @@ pub struct Frame<'a> {
 #[derive(Debug, askama::Template)]
 #[template(path = "layout/draft_strip.html")]
 pub struct DraftStrip<'a> {
-    draft: &'a drafts::DraftLine,
+    draft: &'a configuration::drafts::DraftLine,
     cluster: &'a str,
 }
 
@@ -165,7 +105,7 @@ pub struct Flash {
     pub text: Text,
     /// The request that the message follows to its end.
     #[serde(default)]
-    pub request: Option<shared::ids::RequestId>,
+    pub request: Option<model::ids::RequestId>,
 }
 
 /// The message in the corner; updated live while it follows a request.

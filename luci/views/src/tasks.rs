@@ -1,23 +1,26 @@
 //! Tasks: the list, and a single task with its progress on each node and what it is waiting for.
 
 use askama::Template;
-use backend::app;
-use backend::app::task_inputs::{Input, WHOLE_CLUSTER, input, outline};
-use backend::app::templates::account_of;
+use backend::app::clusters::take_over;
+use backend::app::services::templates::account_of;
+use backend::app::tasks::inputs::{Input, WHOLE_CLUSTER, input, outline};
+use backend::app::tasks::lifecycle;
 use backend::clock::{duration, now_ms};
 use backend::ids::NodeRow;
 use backend::language::filters;
 use backend::repo::nodes::Node;
 use backend::repo::tasks::{Step, StepState, Task, TaskKind, TaskState};
 use backend::tls::spoken_fingerprint;
-use procedures::{Plan, join};
-use shared::ids::ServiceName;
-use shared::sentence;
-use shared::sentence::Text;
+use model::ids::ServiceName;
+use model::sentence;
+use model::sentence::Text;
+use procedures::Plan;
+use procedures::clusters::join;
 
-use super::badge::{self, Badge};
-use super::form_errors::FormErrors;
-use super::node_row::NodeRowForm;
+use super::components::badge::{self, Badge};
+use super::components::form_errors::FormErrors;
+use super::components::node_row::NodeRowForm;
+use super::resources::service_type;
 use super::{Shell, time};
 
 /// A task in a list.
@@ -74,8 +77,8 @@ fn service_of(plan: &Plan) -> Option<&ServiceName> {
 }
 
 /// The address of the service that a task has created.
-pub fn address_of(task: &Task, conf: &shared::conf::model::Conf) -> Option<String> {
-    super::service_type::address(conf.service(service_of(&outline(task)?)?)?).map(str::to_owned)
+pub fn address_of(task: &Task, conf: &model::conf::types::Conf) -> Option<String> {
+    service_type::address(conf.service(service_of(&outline(task)?)?)?).map(str::to_owned)
 }
 
 fn step_title(step: &str) -> &'static str {
@@ -177,14 +180,14 @@ impl TaskPanel {
             has_password: plan.as_ref().and_then(account_of).is_some(),
             outcome: outcome(steps),
             stopping: false,
-            is_checked: app::tasks::is_checked(steps),
-            can_cancel_running: app::tasks::can_cancel_running(task, steps),
+            is_checked: lifecycle::is_checked(steps),
+            can_cancel_running: lifecycle::can_cancel_running(task, steps),
             in_line: steps
                 .iter()
                 .find(|step| step.state != StepState::Done)
-                .filter(|_| app::tasks::is_in_line(task, steps))
+                .filter(|_| lifecycle::is_in_line(task, steps))
                 .map(Step::said),
-            can_hand_back: app::take_over::can_hand_back(task, steps),
+            can_hand_back: take_over::can_hand_back(task, steps),
             next: None,
         }
     }
@@ -286,7 +289,7 @@ fn node_progress(row: NodeRow, task: &Task, steps: &[Step], nodes: &[Node]) -> N
         },
         fingerprint: node.and_then(|node| node.fingerprint.as_deref()).map(spoken_fingerprint),
         needs_secret: failed_pair,
-        correction: node.filter(|_| own.iter().any(|step| app::tasks::is_correctable(task, step))).map(correction),
+        correction: node.filter(|_| own.iter().any(|step| lifecycle::is_correctable(task, step))).map(correction),
         steps: own.into_iter().map(step_line).collect(),
     }
 }

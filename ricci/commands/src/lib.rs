@@ -1,58 +1,36 @@
 //! The commands: `clustat`, `clusvcadm`, `fence_node` and others, compatible with RHEL 6.
 //!
-//! Each command parses its options with [`getopt`], queries `rgmanager` with [`client`], and prints the result. Pure
-//! functions render a `ClusterStatus`. Data goes to stdout, messages go to stderr. The commands make no decisions
-//! about the cluster, and every wait has a time limit.
+//! Each command parses its options with [`command_line::getopt`], queries `rgmanager` with [`cluster::client`], and
+//! prints the result. Pure functions render a `ClusterStatus`. Data goes to stdout, messages go to stderr. The commands
+//! make no decisions about the cluster, and every wait has a time limit.
 
 pub mod ccs;
-pub mod client;
-pub mod clock;
+pub mod ccs_config_validate;
 pub mod clustat;
+pub mod cluster;
 pub mod clusvcadm;
 pub mod cman_tool;
-pub mod conf_file;
-pub mod console;
+pub mod command_line;
 pub mod crm;
-pub mod definition;
-pub mod fence_ack;
-pub mod fence_check;
-pub mod fence_dlm;
-pub mod fence_domain;
-pub mod fence_drbd;
-pub mod fence_node;
-pub mod fence_tool;
-mod fencing_proof;
-pub mod getopt;
+pub mod fencing;
 pub mod heartbeat;
-mod interruption;
-pub mod likeness;
-mod live;
-pub mod logs;
-mod members;
-pub mod peer_client;
-mod prediction;
-mod request;
 pub mod rg_test;
-mod rgmanager_status;
-pub mod root_ticket;
-pub mod stored_conf;
-pub mod time_limit;
-pub mod validate;
+pub mod terminal;
 
 pub use release::VERSION;
 
 /// All commands, by name.
-pub const ALL: &[&definition::Definition] = &[
+pub const ALL: &[&command_line::definition::Definition] = &[
     &ccs::DEFINITION,
-    &validate::DEFINITION,
+    &ccs_config_validate::DEFINITION,
     &heartbeat::cl_status::DEFINITION,
     &clustat::DEFINITION,
     &clusvcadm::DEFINITION,
     &cman_tool::DEFINITION,
-    &fence_ack::DEFINITION,
-    &fence_check::DEFINITION,
-    &fence_node::DEFINITION,
-    &fence_tool::DEFINITION,
+    &fencing::fence_ack_manual::DEFINITION,
+    &fencing::fence_check::DEFINITION,
+    &fencing::fence_node::DEFINITION,
+    &fencing::fence_tool::DEFINITION,
     &heartbeat::ha_log::DEFINITION,
     &heartbeat::standby::DEFINITION,
     &heartbeat::takeover::DEFINITION,

@@ -1,9 +1,9 @@
 //! The distribution of this node, which decides how a missing agent or program is installed.
 
-use shared::agents::packages::Distribution;
-use shared::agents::programs::Platform;
-use shared::ids::NodeName;
-use shared::sentence::Sentence;
+use model::agents::packages::Distribution;
+use model::agents::programs::Platform;
+use model::ids::NodeName;
+use model::sentence::Sentence;
 
 pub fn here() -> Distribution {
     Distribution::from_os_release(&os_release())

@@ -9,9 +9,9 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use shared::conf::sealed::{self, SecretLocation, is_name, is_value, referred};
-use shared::conf::{Document, Finding, Severity};
-use shared::sentence;
+use model::conf::secrets::sealed::{self, SecretLocation, is_name, is_value, referred};
+use model::conf::{Document, Finding, Severity};
+use model::sentence;
 
 /// Why a secret cannot be read or stored.
 #[derive(Debug, thiserror::Error)]

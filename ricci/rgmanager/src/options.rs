@@ -2,16 +2,16 @@
 
 use std::path::PathBuf;
 
+use model::conf::document::encoding::NotText;
+use model::ids::NodeName;
+use model::status::Alarm;
 use node::corosync::query;
-use shared::conf::encoding::NotText;
-use shared::ids::NodeName;
-use shared::status::Alarm;
 
-use super::cgroup::Cgroups;
-use super::fence::FenceAgents;
-use super::files::{FileError, Paths};
-use super::places::SystemPaths;
-use super::watchdog::WatchdogError;
+use super::conf::store::{FileError, Paths};
+use super::fencing::fence_agents::FenceAgents;
+use super::fencing::watchdog::WatchdogError;
+use super::machine::cgroup::Cgroups;
+use super::resources::paths::SystemPaths;
 
 /// The options from `main`.
 #[derive(Debug, Clone)]
@@ -53,7 +53,7 @@ pub enum StartError {
     #[error("{}. {}", .0.cause, .0.remedy)]
     Refused(Box<Alarm>),
     #[error("cannot replace the packaged configuration of corosync")]
-    Takeover(#[source] node::files::FileError),
+    Takeover(#[source] node::atomic_files::FileError),
     #[error("cannot get the ID of this node from corosync; check it with: systemctl status corosync")]
     NoCorosync(#[source] query::QueryError),
     #[error("cannot unfence {node}; no services start on it. Check the devices in its <unfence> section")]

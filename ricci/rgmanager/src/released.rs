@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use model::ids::{ServiceName, Time};
 use serde::Serialize;
-use shared::ids::{ServiceName, Time};
 
-use crate::failed_runs::{self, FailedRun};
-use crate::last_served::{self, LastServedTimes};
-use crate::systemd::ServerRecord;
+use crate::readiness::failed_runs::{self, FailedRun};
+use crate::readiness::last_served::{self, LastServedTimes};
+use crate::resources::systemd::ServerRecord;
 
 #[path = "../../../engine/tests/it/kept_json.rs"]
 mod kept_json;
@@ -42,7 +42,7 @@ fn failed_start_of_53b4085d_is_read_whole() {
 #[test]
 fn last_run_of_53b4085d_is_known() {
     let text = std::fs::read_to_string(fixture("etc/cluster/cluster.conf")).unwrap();
-    let conf = shared::conf::load_view(&text).unwrap();
+    let conf = model::conf::load_view(&text).unwrap();
     let served = LastServedTimes::load(&fixture("var/lib/cluster").join(last_served::FILE));
     let web = served.of(conf.service(&ServiceName::parse("web")).unwrap()).unwrap();
     assert_eq!((web.at, web.had_clients), (Time(1_798_982_130_700), true));

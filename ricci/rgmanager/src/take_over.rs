@@ -3,13 +3,13 @@
 
 use std::path::{Path, PathBuf};
 
-use node::files;
-use shared::attributes::AttributeChange;
-use shared::conf::model::Conf;
-use shared::ids::Time;
-use shared::sentence::Text;
+use model::attributes::AttributeChange;
+use model::conf::types::Conf;
+use model::ids::Time;
+use model::sentence::Text;
+use node::atomic_files;
 
-use super::identity;
+use super::membership::identity;
 use super::options::Options;
 
 /// What the next daemon is to do.
@@ -43,7 +43,9 @@ impl TakeOverMarker {
 
 /// Reads and deletes `TakeOverMarker::Attributes`.
 pub(crate) fn take_attributes(options: &Options) -> Vec<AttributeChange> {
-    let Ok(Some(bytes)) = files::read(&TakeOverMarker::Attributes.path(&options.socket)) else { return Vec::new() };
+    let Ok(Some(bytes)) = atomic_files::read(&TakeOverMarker::Attributes.path(&options.socket)) else {
+        return Vec::new();
+    };
     TakeOverMarker::Attributes.clear(options);
     serde_json::from_slice(&bytes).unwrap_or_else(|error| {
         tracing::warn!("cannot read the attributes from Pacemaker: {error}");
@@ -59,8 +61,8 @@ pub(crate) fn release(options: &Options) {
 }
 
 fn remove(path: &Path) {
-    if let Err(error) = files::remove_all(path) {
-        tracing::warn!("{}", shared::chain(&error));
+    if let Err(error) = atomic_files::remove_all(path) {
+        tracing::warn!("{}", model::chain(&error));
     }
 }
 
@@ -68,7 +70,7 @@ fn remove(path: &Path) {
 pub async fn corosync_obstacle(node: &str, conf: &Conf, corosync_conf: &Path) -> Option<Text> {
     let (local, running) = match identity::ask().await {
         Ok(answer) => answer,
-        Err(error) => return Some(shared::chain(&error).into()),
+        Err(error) => return Some(model::chain(&error).into()),
     };
     let difference = identity::difference(conf, &running, local)?;
     Some(difference.alarm(node, (conf, &running), corosync_conf, Time(0)).cause.into())

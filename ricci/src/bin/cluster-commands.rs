@@ -4,19 +4,21 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use commands::fencing::{fence_ack_manual, fence_check, fence_node, fence_tool};
+
 type EntryPoint = fn() -> ExitCode;
 
 const COMMANDS: [(&str, EntryPoint); 14] = [
     ("ccs", commands::ccs::main),
-    ("ccs_config_validate", commands::validate::main),
+    ("ccs_config_validate", commands::ccs_config_validate::main),
     ("cl_status", commands::heartbeat::cl_status::main),
     ("clustat", commands::clustat::main),
     ("clusvcadm", commands::clusvcadm::main),
     ("cman_tool", commands::cman_tool::main),
-    ("fence_ack_manual", commands::fence_ack::main),
-    ("fence_check", commands::fence_check::main),
-    ("fence_node", commands::fence_node::main),
-    ("fence_tool", commands::fence_tool::main),
+    ("fence_ack_manual", fence_ack_manual::main),
+    ("fence_check", fence_check::main),
+    ("fence_node", fence_node::main),
+    ("fence_tool", fence_tool::main),
     ("ha_log", commands::heartbeat::ha_log::main),
     ("hb_standby", commands::heartbeat::standby::main),
     ("hb_takeover", commands::heartbeat::takeover::main),

@@ -8,12 +8,12 @@ use std::time::Duration;
 use clap::Parser;
 use engine::ExitReason;
 use node::secrets::Secrets;
-use rgmanager::cgroup::Cgroups;
-use rgmanager::fence::FenceAgents;
-use rgmanager::files::Paths;
-use rgmanager::log;
-use rgmanager::places::SystemPaths;
-use rgmanager::start::{self, DaemonExit, Options, StartError};
+use rgmanager::conf::store::Paths;
+use rgmanager::daemon::log;
+use rgmanager::daemon::startup::{self, DaemonExit, Options, StartError};
+use rgmanager::fencing::fence_agents::FenceAgents;
+use rgmanager::machine::cgroup::Cgroups;
+use rgmanager::resources::paths::SystemPaths;
 
 /// The loop runs on the main thread; these do the reading, writing and waiting beside it.
 const WORKER_THREADS: usize = 2;
@@ -29,7 +29,7 @@ const EXIT_RESTART: u8 = 7;
 #[command(name = "rgmanager", version = release::VERSION)]
 struct Arguments {
     /// Path of the control socket.
-    #[arg(long, default_value = shared::socket::SOCKET_PATH)]
+    #[arg(long, default_value = model::control_socket::SOCKET_PATH)]
     socket: PathBuf,
     /// Root directory of etc and var, for tests.
     #[arg(long, default_value = "/")]
@@ -64,7 +64,7 @@ fn main() -> ExitCode {
     };
     tracing::info!("rgmanager {} starts", release::VERSION);
     let options = options(arguments);
-    let ended = runtime.block_on(start::run(options));
+    let ended = runtime.block_on(startup::run(options));
     runtime.shutdown_timeout(SHUTDOWN_PATIENCE);
     match ended {
         Ok(DaemonExit::Done(reason)) => tell_end(reason),
@@ -77,7 +77,7 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
         Err(error) => {
-            tracing::error!("cannot start: {}", shared::chain(&error));
+            tracing::error!("cannot start: {}", model::chain(&error));
             match error {
                 StartError::NoConf { .. }
                 | StartError::ConfNotText { .. }

@@ -6,11 +6,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser as _;
+use commands::fencing::{fence_dlm, fence_drbd};
 use node::journal::{self, JournalLine};
-use ricci::agent::OwnLines;
-use ricci::agent::arguments::{Arguments, Command};
-use ricci::agent::balancer;
-use ricci::agent::commands as agent;
+use ricci::applications::agent::resource;
+use ricci::cli::arguments::{Arguments, Command};
+use ricci::cli::commands as agent;
+use ricci::{OwnLines, balancer};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Layer as _};
@@ -34,7 +35,7 @@ fn what_to_do(error: &anyhow::Error) -> &'static str {
 fn run(Arguments { options, command }: Arguments) -> anyhow::Result<ExitCode> {
     let done = match command.unwrap_or(Command::Serve) {
         Command::Compose { action } => {
-            return Ok(runtime(1)?.block_on(Box::pin(ricci::compose::resource::run(&action))).into());
+            return Ok(runtime(1)?.block_on(Box::pin(resource::run(&action))).into());
         }
         Command::Serve => {
             let own = OwnLines::default();
@@ -56,11 +57,9 @@ fn run(Arguments { options, command }: Arguments) -> anyhow::Result<ExitCode> {
         }
         Command::CopyFiles(copy) => copy.run(),
         Command::ProbePort { port, pid_file } => runtime(1)?.block_on(balancer::serve_probe(port, &pid_file)),
-        Command::FenceDlm => commands::fence_dlm::run(&options.socket),
-        Command::FenceDrbd { peer, minors, states } => {
-            commands::fence_drbd::run(&options.socket, &peer, &states, &minors)
-        }
-        Command::UpdatePackages => runtime(1)?.block_on(ricci::agent::run_package_update(&options)),
+        Command::FenceDlm => fence_dlm::run(&options.socket),
+        Command::FenceDrbd { peer, minors, states } => fence_drbd::run(&options.socket, &peer, &states, &minors),
+        Command::UpdatePackages => runtime(1)?.block_on(ricci::run_package_update(&options)),
         Command::Detach { pid_file, program } => {
             let (program, arguments) = program.split_first().ok_or_else(|| anyhow::anyhow!("no program named"))?;
             let error = agent::become_daemon(&pid_file, program, arguments);

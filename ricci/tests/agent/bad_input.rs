@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use crate::support::{FakeRgmanager, Manager, Node, empty_status, problem};
 use management::wire::api::{Problem, ProblemCode};
+use model::control_socket::{Reply, SocketRequest};
+use model::rhel6_text::ResultCode;
+use model::status::{Answer, Refusal};
 use reqwest::{Method, StatusCode};
 use serde_json::json;
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{Answer, Refusal};
-use shared::text::ResultCode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 

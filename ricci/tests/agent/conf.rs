@@ -2,12 +2,12 @@
 
 use crate::support::{FakeRgmanager, Manager, Node, problem};
 use management::wire::api::{ConfDocument, ConfPreview, ProblemCode};
+use model::conf::Severity;
+use model::conf::changes::delta::ServiceChange;
+use model::control_socket::{PutConfResult, Reply, SocketRequest};
+use model::ids::ConfVersion;
 use reqwest::{Response, StatusCode};
 use serde_json::json;
-use shared::conf::Severity;
-use shared::conf::delta::ServiceChange;
-use shared::ids::ConfVersion;
-use shared::socket::{PutConfResult, Reply, SocketRequest};
 
 const CONF: &str = include_str!("three_nodes.conf");
 
@@ -125,8 +125,8 @@ async fn while_the_cluster_runs_it_gets_the_configuration_and_ricci_writes_nothi
     problem(put(&manager, &node, CONF, false).await, 503, ProblemCode::ClusterNotRunning).await;
     let _rgmanager = FakeRgmanager::listen(&node, |ask| match ask {
         SocketRequest::PutConf { text, .. } => {
-            let loaded = shared::conf::load(text);
-            let digest = shared::conf::digest(text);
+            let loaded = model::conf::load(text);
+            let digest = model::conf::digest(text);
             let result = match loaded.accept() {
                 Ok(conf) => PutConfResult::Accepted { version: conf.version, digest, findings: Vec::new() },
                 Err(findings) => PutConfResult::Refused { findings },
@@ -134,7 +134,7 @@ async fn while_the_cluster_runs_it_gets_the_configuration_and_ricci_writes_nothi
             vec![Reply::PutConf { result }]
         }
         SocketRequest::Conf => {
-            vec![Reply::Conf { version: ConfVersion(3), digest: shared::conf::digest(CONF), text: CONF.to_owned() }]
+            vec![Reply::Conf { version: ConfVersion(3), digest: model::conf::digest(CONF), text: CONF.to_owned() }]
         }
         _ => Vec::new(),
     });

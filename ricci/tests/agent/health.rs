@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use management::wire::api::{NodeHealth, path};
 use reqwest::StatusCode;
 
-use shared::socket::Reply;
+use model::control_socket::Reply;
 
 use crate::support::{FakeRgmanager, Manager, Node, empty_status};
 

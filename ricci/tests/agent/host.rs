@@ -138,7 +138,7 @@ async fn errors_of_services_and_fencing_do_not_keep_the_cluster_from_starting_an
     let manager = ready(&node).await;
     let _rgmanager = FakeRgmanager::listen(&node, |_| Vec::new());
     let old = CONF.replacen("</rm>", "<service name=\"old\" domain=\"gone\"/></rm>", 1);
-    assert!(shared::conf::load(&old).has_errors());
+    assert!(model::conf::load(&old).has_errors());
     std::fs::write(node.conf_path(), &old).unwrap();
     assert_eq!(manager.post(&node, "/v1/cluster/start", &json!({})).await.status(), StatusCode::ACCEPTED);
     let ended = manager.operation_ended(&node).await;

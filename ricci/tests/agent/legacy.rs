@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use crate::support::{FakeRgmanager, Manager, Node, empty_status};
-use rustls::pki_types::ServerName;
-use serde_json::json;
-use shared::ids::{ConfDigest, ConfVersion, NodeId, NodeName, ServiceName};
-use shared::socket::{PutConfResult, Reply, SocketRequest};
-use shared::status::{
+use model::control_socket::{PutConfResult, Reply, SocketRequest};
+use model::ids::{ConfDigest, ConfVersion, NodeId, NodeName, ServiceName};
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::status::{
     Answer, ClusterStatus, Command, ConfInForce, Membership, NodeStatus, Outcome, Quorum, Reason, ServiceStatus,
 };
-use shared::text::{ResultCode, ServiceState};
+use rustls::pki_types::ServerName;
+use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -691,7 +691,7 @@ async fn the_status_has_the_attributes_that_pollers_parse() {
     let head = "<cluster name=\"one\" alias=\"one\" cluster_version=\"6\" config_version=\"8\" votes=\"2\" \
                 minQuorum=\"2\" quorate=\"true\">";
     assert!(told[begin..].starts_with(head), "{told}");
-    let conf = shared::conf::load(CONF).conf.unwrap();
+    let conf = model::conf::load(CONF).conf.unwrap();
     assert_eq!(told.matches("<node name=").count(), conf.nodes.len());
     for node in &conf.nodes {
         let online = node.name.as_str() == "n1";

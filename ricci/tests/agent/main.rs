@@ -22,5 +22,5 @@ mod stream;
 mod support;
 mod why;
 
-#[path = "../../../luci/tests/it/kept_api.rs"]
+#[path = "../../../luci/tests/it/support/kept_api.rs"]
 mod kept_api;

@@ -11,8 +11,7 @@ use crate::support::{Manager, Node};
 use management::wire::api::{
     AgentOutput, AgentSummary, FenceTest, FenceTestAction, FenceTestResponse, ValidateAgentResponse, path,
 };
-use shared::agents::metadata::AgentClass;
-use shared::agents::metadata::{AgentSchema, ParameterType, check, parse};
+use model::agents::metadata::{AgentClass, AgentSchema, ParameterType, check, parse};
 
 #[derive(Default)]
 struct Counts {
@@ -35,7 +34,7 @@ impl Counts {
         let word = match &validated.said {
             None => "offers none".to_owned(),
             Some(AgentOutput { code: None, .. }) => "no answer".to_owned(),
-            Some(AgentOutput { code: Some(code), .. }) => format!("{code} ({})", shared::text::ocf_meaning(*code)),
+            Some(AgentOutput { code: Some(code), .. }) => format!("{code} ({})", model::rhel6_text::ocf_meaning(*code)),
         };
         if validated.said.as_ref().is_none_or(|said| said.code.is_none()) {
             self.unvalidated.push(format!("{name}: validate-all {word}"));

@@ -4,12 +4,13 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use commands::peer_client::{PeerClient, question};
+use commands::cluster::peer_client::{PeerClient, question};
 use management::wire::api::path;
+use model::conf::cluster::corosync;
+use model::control_socket::Reply;
 use node::fingerprint::Fingerprint;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::{Value, json};
-use shared::socket::Reply;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::support::{FakeRgmanager, Manager, Node, empty_status};
@@ -125,7 +126,7 @@ async fn node_without_ricci_gets_the_bundle_and_the_facts_at_its_address() {
     assert_eq!(Client::From(MEMBER).gets(&asked).await, "bundle facts");
     assert_eq!(Client::From(ELSEWHERE).gets(&asked).await, "");
 
-    let generated = format!("{}\nname: {MEMBER}\n", shared::conf::corosync::MADE);
+    let generated = format!("{}\nname: {MEMBER}\n", corosync::MADE);
     std::fs::write(asked.path("etc/corosync/corosync.conf"), generated).unwrap();
     std::fs::remove_file(asked.conf_path()).unwrap();
     assert_eq!(Client::From(MEMBER).gets(&asked).await, "bundle facts");

@@ -2,24 +2,25 @@
 
 use std::time::{Duration, Instant};
 
+use commands::terminal::clock;
 use management::wire::api::path;
+use model::attributes::Attributes;
+use model::control_socket::{Reply, SocketRequest};
 use node::fingerprint::Fingerprint;
 use serde_json::json;
-use shared::attributes::Attributes;
-use shared::socket::{Reply, SocketRequest};
 
 use crate::support::{FakeRgmanager, Manager, Node};
 
 fn revocation_of(manager: &Manager) -> Attributes {
     let mut attributes = Attributes::default();
     let name = format!("#revoked:{}", Fingerprint::from_hex(&manager.fingerprint()));
-    attributes.kept.cluster.insert(name, commands::clock::now().0.to_string());
+    attributes.kept.cluster.insert(name, clock::now().0.to_string());
     attributes
 }
 
 fn save_intents(node: &Node, text: &str) {
     std::fs::create_dir_all(node.path("cluster")).unwrap();
-    node::files::write_atomic(&node.path("cluster/intents.json"), text.as_bytes(), 0o600).unwrap();
+    node::atomic_files::write_atomic(&node.path("cluster/intents.json"), text.as_bytes(), 0o600).unwrap();
 }
 
 async fn wait_until_revoked(node: &Node, manager: &Manager) {

@@ -4,9 +4,9 @@ use crate::support::{FakeRgmanager, Node, empty_status, problem};
 use axum::body::Bytes;
 use futures_util::StreamExt as _;
 use management::wire::api::ProblemCode;
+use model::control_socket::{Reply, SocketRequest};
+use model::status::{StreamItem, StreamPosition};
 use reqwest::Response;
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{StreamItem, StreamPosition};
 
 fn position(sequence: u64) -> StreamPosition {
     StreamPosition { stream: "s1".into(), sequence }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use management::wire::api::{Problem, ProblemCode};
+use model::control_socket::{Reply, SocketRequest};
 use pinning::Trust;
 use pinning::fingerprint::Fingerprint;
 use reqwest::{Response, StatusCode};
@@ -20,7 +21,6 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
-use shared::socket::{Reply, SocketRequest};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
@@ -387,14 +387,14 @@ async fn converse(
 }
 
 /// An empty node status.
-pub fn empty_status() -> shared::status::ClusterStatus {
-    shared::status::ClusterStatus {
+pub fn empty_status() -> model::status::ClusterStatus {
+    model::status::ClusterStatus {
         cluster: "one".into(),
-        at: shared::ids::Time(1),
-        local: shared::ids::NodeId(1),
-        phase: shared::status::Phase::Member,
+        at: model::ids::Time(1),
+        local: model::ids::NodeId(1),
+        phase: model::status::Phase::Member,
         conf: None,
-        quorum: shared::status::Quorum::default(),
+        quorum: model::status::Quorum::default(),
         coordinator: None,
         locked: false,
         nodes: Vec::new(),

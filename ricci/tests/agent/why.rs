@@ -2,13 +2,13 @@
 
 use crate::support::{FakeRgmanager, Node, problem};
 use management::wire::api::ProblemCode;
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::{NodeName, ServiceName};
+use model::placement::why::{Assumption, Explanation, PredictedChange, Prediction, Test, TestOutcome};
+use model::rhel6_text::ServiceState;
+use model::status::Reason;
 use reqwest::StatusCode;
 use serde_json::json;
-use shared::ids::{NodeName, ServiceName};
-use shared::socket::{Reply, SocketRequest};
-use shared::status::Reason;
-use shared::text::ServiceState;
-use shared::why::{Assumption, Explanation, PredictedChange, Prediction, Test, TestOutcome};
 
 fn explanation() -> Explanation {
     Explanation {

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use crate::fake::{CommandOutput, FakeResponse, FakeRgmanager, run, run_impatiently, three_nodes};
 use commands::ALL;
-use shared::socket::SocketRequest;
+use model::control_socket::SocketRequest;
 
 fn nowhere(program: &str, arguments: &[&str]) -> CommandOutput {
     let folder = tempfile::tempdir().unwrap();

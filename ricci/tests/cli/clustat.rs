@@ -8,15 +8,15 @@ use std::process::{Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::fake::{CommandOutput, FakeResponse, FakeRgmanager, run, run_impatiently, three_nodes};
-use shared::ids::{NodeId, NodeName, RequestId, ResourceName, Time};
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::{NodeId, NodeName, RequestId, ResourceName, Time};
+use model::status::failure_watch::{Source, Watch};
+use model::status::{
     ApplicationFault, ApplicationStatus, ClusterStatus, Command, CopyStatus, DatabaseStatus, Failure,
     FenceConfirmationKind, FenceOutcome, FenceProof, FenceVerdict, FencingStatus, FencingStep, FolderCopy,
     FolderReport, FolderStatus, NodeFault, NodeReadiness, Phase, ReadyState, RequestStatus, ResourceState,
     ResourceStatus, TargetStatus,
 };
-use shared::watch::{Source, Watch};
 
 const TABLE_HEAD: &str = " Member Name                             ID   Status\n";
 

@@ -2,11 +2,11 @@
 //! fencing. Existing scripts parse these columns.
 
 use crate::fake::{cluster, node, offline, service, three_nodes, with_victim};
-use commands::clock::Zone;
 use commands::clustat::{Page, render_text, render_xml};
-use shared::ids::{NodeName, ServiceName, Time};
-use shared::status::{ClusterStatus, Membership, NodeStatus, Reason, ServiceStatus};
-use shared::text::ServiceState;
+use commands::terminal::clock::Zone;
+use model::ids::{NodeName, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{ClusterStatus, Membership, NodeStatus, Reason, ServiceStatus};
 use time::UtcOffset;
 
 const NOW: Time = Time(1_793_872_800_000);
@@ -345,9 +345,9 @@ fn exit_codes_match_rhel6() {
 
 #[test]
 fn copies_and_the_next_attempt_are_shown() {
-    let copy = |node: &str| shared::status::NodeReadiness {
+    let copy = |node: &str| model::status::NodeReadiness {
         node: node.into(),
-        state: shared::status::ReadyState::Ready,
+        state: model::status::ReadyState::Ready,
         failure: None,
     };
     let ready = vec![copy("node1"), copy("node2")];

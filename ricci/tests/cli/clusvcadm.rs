@@ -6,10 +6,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::fake::{CommandOutput, FakeResponse, FakeRgmanager, run, three_nodes, with_victim};
-use shared::ids::{NodeName, ResourceName, ServiceName, Time};
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{Answer, ClusterStatus, Command, Outcome, Refusal, Request, StreamItem, StreamPosition};
-use shared::text::{ResultCode, ServiceState};
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::{NodeName, ResourceName, ServiceName, Time};
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::status::{Answer, ClusterStatus, Command, Outcome, Refusal, Request, StreamItem, StreamPosition};
 
 fn web() -> ServiceName {
     ServiceName::from("service:web")
@@ -142,7 +142,7 @@ fn every_result_has_its_text_and_exit_code() {
 fn failed_start_is_explained_with_the_last_failure_of_the_service() {
     let mut status = three_nodes();
     let failed = status.services.iter_mut().find(|service| service.name == web()).unwrap();
-    failed.failure = Some(shared::status::Failure {
+    failed.failure = Some(model::status::Failure {
         at: Time(0),
         node: node("node2"),
         resource: ResourceName("script:app".into()),

@@ -6,9 +6,9 @@ use crate::fake::{FakeResponse, FakeRgmanager, run, three_nodes};
 use commands::cman_tool::layout::{
     Column, Facts, NodeFacts, NodesView, cluster_id_of, render_nodes, render_status, render_version,
 };
-use shared::conf::finding::{ConfLocation, Finding, Severity};
-use shared::ids::{ConfDigest, ConfVersion, NodeId, NodeName};
-use shared::socket::{PutConfResult, Reply, SocketRequest};
+use model::conf::finding::{ConfLocation, Finding, Severity};
+use model::control_socket::{PutConfResult, Reply, SocketRequest};
+use model::ids::{ConfDigest, ConfVersion, NodeId, NodeName};
 
 fn node(id: u32, name: &str, is_member: bool) -> NodeFacts {
     NodeFacts {
@@ -227,7 +227,7 @@ fn version_r_succeeds_if_the_file_is_already_active() {
     let fake = FakeRgmanager::start(|ask| match ask {
         SocketRequest::Conf => FakeResponse::Reply(Reply::Conf {
             version: ConfVersion(43),
-            digest: shared::conf::digest(NEXT),
+            digest: model::conf::digest(NEXT),
             text: NEXT.to_owned(),
         }),
         _ => FakeResponse::HangUp,

@@ -3,6 +3,8 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
+use model::conf::changes::delta;
+
 use crate::fake::{CommandOutput, run};
 
 const GOOD: &str = r#"<cluster name="prod" config_version="7">
@@ -259,7 +261,7 @@ fn delta_shows_changes_without_restart_and_supports_json() {
                  service:web recovery: relocate -> disable\n";
     assert!(ran.out.contains("service [ RECONFIG ] {\n") && ran.out.ends_with(quiet), "{}", ran.out);
     let ran = desk.run("rg_test", &["delta", &old, &new, "-o", "json"]);
-    let delta: shared::conf::delta::Delta = serde_json::from_str(&ran.out).unwrap();
+    let delta: delta::Delta = serde_json::from_str(&ran.out).unwrap();
     assert!(delta.services[0].tree.is_quiet() && delta.services[0].tree.keep.len() == 4, "{delta:?}");
     let missing = desk.run("rg_test", &["delta", &old, "/does/not/exist"]);
     assert!(missing.code == 1 && missing.err.contains("/does/not/exist"), "{missing:?}");

@@ -4,18 +4,19 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use super::ccs::help;
 use crate::fake::{FakeResponse, FakeRgmanager, service, three_nodes};
 use crate::pages::DocumentedOption;
 use crate::shells::spellings;
 use clap::CommandFactory as _;
 use commands::ALL;
-use commands::definition::{CompletionSource, Definition, OptionDefinition};
+use commands::command_line::definition::{CompletionSource, Definition, OptionDefinition};
 use expect_test::expect_file;
-use ricci::agent::arguments::Arguments;
-use shared::ids::{ConfDigest, ConfVersion, NodeName};
-use shared::socket::{Reply, SocketRequest};
-use shared::status::ClusterStatus;
-use shared::text::ServiceState;
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::{ConfDigest, ConfVersion, NodeName};
+use model::rhel6_text::ServiceState;
+use model::status::ClusterStatus;
+use ricci::cli::arguments::Arguments;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -137,7 +138,7 @@ fn the_lists_of_options_in_manual_pages_are_made_from_the_options() {
         let options: Vec<DocumentedOption> = definition.options.iter().map(shown).collect();
         if definition.program == "ccs" {
             let path = root().join("docs/man/ccs.8");
-            let page = crate::ccs_help::with_commands(&std::fs::read_to_string(&path).unwrap());
+            let page = help::with_commands(&std::fs::read_to_string(&path).unwrap());
             expect_file![path].assert_eq(&crate::pages::render(&page, &options));
         } else {
             crate::pages::holds(definition.program, &options);
@@ -237,9 +238,8 @@ fn completion_names_come_from_the_cluster_one_per_line() {
     fake.run("clustat", &["--complete", "services"]).expect(0, "db\nweb\nvm:guest1\n$(touch pwned)\n");
     fake.run("clustat", &["--complete", "victims"]).expect(0, "node3\n");
     fake.run("clustat", &["--complete", "others"]).expect(1, "");
-    let conf = shared::conf::load(
-        &std::fs::read_to_string(root().join("tests/fixtures/conf/three-node-nested.conf")).unwrap(),
-    );
+    let conf =
+        model::conf::load(&std::fs::read_to_string(root().join("tests/fixtures/conf/three-node-nested.conf")).unwrap());
     let conf = conf.conf.unwrap();
     let devices: String = conf.fence_devices.iter().map(|device| format!("{}\n", device.name)).collect();
     let domains: String = conf.domains.iter().map(|domain| format!("{}\n", domain.name)).collect();

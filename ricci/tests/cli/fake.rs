@@ -9,16 +9,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
-use shared::ids::{ConfDigest, ConfVersion, NodeId, NodeName, ServiceName, Time};
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{
+use commands::cluster::time_limit;
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::{ConfDigest, ConfVersion, NodeId, NodeName, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{
     ClusterStatus, ConfInForce, FenceAttempt, FenceDeviceRun, FencingStatus, FencingStep, Membership, NodeStatus,
     Phase, Quorum, Reason, ServiceStatus,
 };
-use shared::text::ServiceState;
 
 /// The environment in which no result depends on the speed of the machine.
-pub(crate) const PATIENT: [(&str, &str); 1] = [(commands::time_limit::TIMEOUT_VARIABLE, "120")];
+pub(crate) const PATIENT: [(&str, &str); 1] = [(time_limit::TIMEOUT_VARIABLE, "120")];
 
 /// How the fake handles a request.
 pub(crate) enum FakeResponse {

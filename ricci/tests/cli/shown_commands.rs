@@ -5,12 +5,12 @@ use std::process::{Command as Process, Stdio};
 use std::sync::{Arc, Mutex};
 
 use management::formats::commands::{of_change, of_request};
-use shared::conf::model::Conf;
-use shared::conf::{Document, digest, load, load_view};
-use shared::ids::{ConfVersion, NodeName, ServiceName};
-use shared::socket::{PutConfResult, Reply, SocketRequest};
-use shared::status::{Answer, Command, Outcome};
-use shared::text::ResultCode;
+use model::conf::types::Conf;
+use model::conf::{Document, digest, load, load_view};
+use model::control_socket::{PutConfResult, Reply, SocketRequest};
+use model::ids::{ConfVersion, NodeName, ServiceName};
+use model::rhel6_text::ResultCode;
+use model::status::{Answer, Command, Outcome};
 
 use crate::fake::{FakeResponse, FakeRgmanager, path_of, three_nodes};
 

@@ -7,12 +7,12 @@ use std::process::{Command, Stdio};
 
 use crate::fake::{FakeResponse, FakeRgmanager, cluster, node, path_of, run, service};
 use commands::cman_tool::layout::{Facts, NodeFacts, NodesView, render_nodes};
-use shared::ids::{NodeId, NodeName, ServiceName};
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::{NodeId, NodeName, ServiceName};
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::status::{
     Answer, ClusterStatus, Command as Request, FenceAttempt, FenceDeviceRun, Membership, NodeStatus, Outcome,
 };
-use shared::text::{ResultCode, ServiceState};
 
 const LENGTHS: [usize; 4] = [1, 40, 63, 255];
 const NODES: usize = 32;
@@ -63,11 +63,9 @@ fn rgmanager() -> FakeRgmanager {
                 let owner = Some(NodeName(name(3)));
                 Reply::Outcome { outcome: Outcome { code: ResultCode::Success, owner, text: String::new() } }
             }
-            SocketRequest::Conf => Reply::Conf {
-                version: shared::ids::ConfVersion(1),
-                digest: shared::conf::digest(&conf()),
-                text: conf(),
-            },
+            SocketRequest::Conf => {
+                Reply::Conf { version: model::ids::ConfVersion(1), digest: model::conf::digest(&conf()), text: conf() }
+            }
             SocketRequest::FenceNode { node, .. } => Reply::Fence { attempts: vec![fenced(node)] },
             other => panic!("{other:?}"),
         })
@@ -76,7 +74,7 @@ fn rgmanager() -> FakeRgmanager {
 
 fn fenced(node: &NodeName) -> FenceAttempt {
     FenceAttempt {
-        at: shared::ids::Time(0),
+        at: model::ids::Time(0),
         by: node.clone(),
         method: "power".into(),
         attempt: 1,

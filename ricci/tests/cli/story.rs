@@ -13,8 +13,8 @@ use crate::fake::{CommandOutput, FakeRgmanager, cluster, node, run, run_impatien
 use crate::transcript::stage::Stage;
 use crate::transcript::{folder, play, read};
 use expect_test::expect_file;
-use shared::ids::NodeId;
-use shared::status::{NodeStatus, Phase, Quorum};
+use model::ids::NodeId;
+use model::status::{NodeStatus, Phase, Quorum};
 
 const INSIDE: &str = "RICCI_TEST_INSIDE_NAMESPACES";
 const SOCKET: &str = "/run/cluster/rgmanager.sk";
@@ -240,7 +240,7 @@ fn a_change_by_ccs_comes_into_force() {
     std::fs::write(Path::new(SOCKET).with_file_name("cluster.conf"), by_hand).unwrap();
     took_effect(&command("cman_tool", &["version", "-r"]));
     assert_eq!(version(), before + 10);
-    // Scripts call it after `ccs` too: an already active version is not an error.
+    // Scripts call it after `editing` too: an already active version is not an error.
     took_effect(&command("cman_tool", &["version", "-r"]));
     assert_eq!(version(), before + 10);
 }

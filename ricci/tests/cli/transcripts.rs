@@ -8,8 +8,8 @@ use crate::shells::{spellings, words};
 use crate::transcript::stage::Stage;
 use crate::transcript::{KINDS, Step, Transcript, all, folder, play, read};
 use commands::ALL;
-use commands::definition::Definition;
-use commands::getopt::{Getopt, Item};
+use commands::command_line::definition::Definition;
+use commands::command_line::getopt::{Getopt, Item};
 use expect_test::expect_file;
 
 const DEMO: &str = "cat <<'E'

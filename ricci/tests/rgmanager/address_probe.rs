@@ -3,7 +3,7 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use rgmanager::address_probe::taken_addresses;
+use rgmanager::resources::address::probe::taken_addresses;
 
 /// A cluster of this machine whose service has these addresses.
 fn conf(addresses: &[&str]) -> String {

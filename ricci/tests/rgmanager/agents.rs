@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use engine::{Operation, RunId};
+use model::ids::{ResourceName, ServiceName};
 use node::secrets::Secrets;
-use rgmanager::agents::Runs;
-use rgmanager::cgroup::Cgroups;
-use rgmanager::places::SystemPaths;
-use rgmanager::run::{RunResult, RunSpec, Runner};
-use shared::ids::{ResourceName, ServiceName};
+use rgmanager::machine::cgroup::Cgroups;
+use rgmanager::resources::agents::Runs;
+use rgmanager::resources::orphaned_agents;
+use rgmanager::resources::paths::SystemPaths;
+use rgmanager::resources::run::{RunResult, RunSpec, Runner};
 use tokio::sync::mpsc;
 
 struct Stage {
@@ -352,7 +353,7 @@ async fn next_daemon_kills_leftover_runs_but_not_unrelated_processes() {
     let stranger = stage.path("records/8");
     std::fs::write(&stranger, std::process::id().to_string()).unwrap();
     std::fs::write(stage.path("records/9"), "").unwrap();
-    rgmanager::leftover::end_all(&stage.path("records")).await;
+    orphaned_agents::end_all(&stage.path("records")).await;
     assert!(!lives(number_in(&file).unwrap()) && !lives(number_in(&stage.path("child")).unwrap()));
     assert!(!stage.path("late").exists());
     assert_eq!(std::fs::read_dir(stage.path("records")).unwrap().count(), 0);
@@ -369,7 +370,7 @@ async fn a_child_that_survives_its_run_is_ended_with_it() {
     stage.runs.start(spec(Operation::Start));
     let file = stage.path("self");
     until("the agent runs", || number_in(&file).is_some()).await;
-    rgmanager::leftover::end_all(&stage.path("records")).await;
+    orphaned_agents::end_all(&stage.path("records")).await;
     assert!(!lives(number_in(&stage.path("child")).unwrap()));
 }
 
@@ -490,7 +491,7 @@ async fn a_unit_that_somebody_restarts_has_not_failed() {
     stage.runs.start(unit(Operation::Monitor));
     let asked = stage.path("asked");
     until("asked again", || std::fs::read_to_string(&asked).is_ok_and(|asked| asked.lines().count() > 6)).await;
-    node::files::write_atomic(&state, b"ActiveState=active\n", 0o644).unwrap();
+    node::atomic_files::write_atomic(&state, b"ActiveState=active\n", 0o644).unwrap();
     assert_eq!(stage.result().await.code, Some(0));
 }
 

@@ -3,16 +3,16 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use rgmanager::control::{self, ConfInForce, Question};
-use rgmanager::publish::Feed;
-use shared::ids::{ConfDigest, ConfVersion, NodeId, RequestId, ServiceName, Time};
-use shared::socket::{PutConfResult, Reply, SocketRequest};
-use shared::status::{
+use model::control_socket::{PutConfResult, Reply, SocketRequest};
+use model::ids::{ConfDigest, ConfVersion, NodeId, RequestId, ServiceName, Time};
+use model::placement::why::{Explanation, NodeEligibility, NodeExplanation};
+use model::rhel6_text::ServiceState;
+use model::status::{
     Answer, ClusterStatus, Command, Fact, FactKind, FactSeverity, Phase, Quorum, Reason, Request, StreamItem,
     StreamPosition, Subject,
 };
-use shared::text::ServiceState;
-use shared::why::{Explanation, NodeEligibility, NodeExplanation};
+use rgmanager::control::socket::{self, ConfInForce, Question};
+use rgmanager::control::status_stream::Feed;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
@@ -32,11 +32,11 @@ impl Stage {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let socket = directory.path().join("run/rgmanager.sk");
-        let listener = control::bind(&socket).unwrap();
+        let listener = socket::bind(&socket).unwrap();
         let feed = Feed::new("life".into(), status());
         let (ask, questions) = mpsc::channel(8);
         let stop = CancellationToken::new();
-        let server = tokio::spawn(control::serve(listener, feed.clone(), ask, stop.clone()));
+        let server = tokio::spawn(socket::serve(listener, feed.clone(), ask, stop.clone()));
         Self { _directory: directory, socket, feed, questions, stop, server }
     }
 
@@ -331,11 +331,11 @@ async fn pending_request_is_answered_at_shutdown() {
 #[tokio::test]
 async fn stale_socket_is_replaced_but_socket_in_use_is_not() {
     let stage = Stage::new();
-    assert_eq!(control::bind(&stage.socket).unwrap_err().kind(), std::io::ErrorKind::AddrInUse);
+    assert_eq!(socket::bind(&stage.socket).unwrap_err().kind(), std::io::ErrorKind::AddrInUse);
     stage.stop.cancel();
     stage.server.await.unwrap();
     assert!(stage.socket.exists());
-    control::bind(&stage.socket).unwrap();
+    socket::bind(&stage.socket).unwrap();
 }
 
 #[tokio::test]

@@ -9,11 +9,11 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use model::ids::NodeId;
 use node::corosync::{
     Corosync, Event, Handle, JoinReason, MAX_MESSAGE_BYTES, MulticastError, ThreadExit, Value, query,
 };
 use rustix::process::{Pid, Signal, kill_process};
-use shared::ids::NodeId;
 use tokio::sync::mpsc::Receiver;
 
 const INSIDE: &str = "RICCI_TEST_INSIDE_NAMESPACES";

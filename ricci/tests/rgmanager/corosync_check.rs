@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
-use shared::conf::corosync::{RenderOptions, render_corosync_conf};
-use shared::conf::elements::{Values, find};
-use shared::conf::model::{Conf, Node};
+use model::conf::cluster::corosync::{RenderOptions, render_corosync_conf};
+use model::conf::elements::{Values, find};
+use model::conf::types::{Conf, Node};
 
 const NODES: &str = "<clusternodes><clusternode name='a' nodeid='1'><altname name='a2'/></clusternode>\
                      <clusternode name='b' nodeid='2'><altname name='b2'/></clusternode></clusternodes>";
@@ -15,7 +15,7 @@ const NODES: &str = "<clusternodes><clusternode name='a' nodeid='1'><altname nam
 /// corosync's error for the generated file; `None` if it accepts the file.
 fn refused(folder: &Path, inside: &str, change: impl Fn(String) -> String) -> Option<String> {
     let text = format!("<cluster name='c' config_version='1'>{inside}{NODES}</cluster>");
-    refusal(folder, &shared::conf::load(&text).conf.unwrap(), change)
+    refusal(folder, &model::conf::load(&text).conf.unwrap(), change)
 }
 
 fn refusal(folder: &Path, conf: &Conf, change: impl Fn(String) -> String) -> Option<String> {
@@ -108,7 +108,7 @@ fn corosync_takes_every_extreme_value_that_validation_accepts() {
         // ricci checks paths on the node.
         for attribute in attributes.iter().filter(|attribute| attribute.values != Values::Path) {
             for value in &values {
-                let loaded = shared::conf::load(&with_attribute(element, attribute.name, value));
+                let loaded = model::conf::load(&with_attribute(element, attribute.name, value));
                 let Some(conf) = loaded.accept().ok().filter(|conf| !tried.contains(conf)) else { continue };
                 if let Some(said) = refusal(folder.path(), &conf, |text| text) {
                     failures.push(format!("{element} {}={value}: {said}", attribute.name));

@@ -17,14 +17,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use model::conf::cluster::corosync::{RenderOptions, render_corosync_conf};
+use model::control_socket::{PutConfResult, Reply, SocketRequest};
+use model::ids::{NodeName, RequestId, ServiceName};
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::status::failure_watch::Source;
+use model::status::{Answer, ClusterStatus, Command as Verb, Outcome, Phase, Request, ServiceStatus};
 use node::corosync::{Corosync, Event};
-use rgmanager::cgroup::Cgroups;
-use shared::conf::corosync::{RenderOptions, render_corosync_conf};
-use shared::ids::{NodeName, RequestId, ServiceName};
-use shared::socket::{PutConfResult, Reply, SocketRequest};
-use shared::status::{Answer, ClusterStatus, Command as Verb, Outcome, Phase, Request, ServiceStatus};
-use shared::text::{ResultCode, ServiceState};
-use shared::watch::Source;
+use rgmanager::machine::cgroup::Cgroups;
 
 const INSIDE: &str = "RICCI_TEST_INSIDE_NAMESPACES";
 const SOCKET: &str = "/run/cluster/rgmanager.sk";
@@ -777,7 +777,7 @@ fn prepare() {
     for place in ["/etc/cluster", "/etc/corosync", "/var/lib/corosync", "/var/log/cluster", "/run/story"] {
         std::fs::create_dir_all(place).unwrap();
     }
-    let conf = shared::conf::load(&cluster_conf(1, "")).conf.unwrap();
+    let conf = model::conf::load(&cluster_conf(1, "")).conf.unwrap();
     let corosync_conf = render_corosync_conf(&conf, &RenderOptions::default());
     std::fs::write("/etc/corosync/corosync.conf", corosync_conf).unwrap();
     std::fs::write("/etc/corosync/authkey", [7; 128]).unwrap();

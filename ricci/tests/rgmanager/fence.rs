@@ -4,8 +4,8 @@
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
-use rgmanager::fence::{FenceAction, FenceAgents, succeeded};
-use shared::conf::model::FenceInstance;
+use model::conf::types::FenceInstance;
+use rgmanager::fencing::fence_agents::{FenceAction, FenceAgents, succeeded};
 use tokio_util::sync::CancellationToken;
 
 struct Stage {

@@ -5,7 +5,7 @@
 use std::io::Read;
 use std::process::{Command, Stdio};
 
-use rgmanager::files::{Files, Paths};
+use rgmanager::conf::store::{Files, Paths};
 
 const CHILD: &str = "RGMANAGER_TEST_WRITER";
 

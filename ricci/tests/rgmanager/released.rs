@@ -8,21 +8,22 @@ use engine::Intents;
 use engine::database::SavedRoster;
 use management::setup::databases::backups::Writer;
 use management::setup::folders::{self, Contents, DataState};
+use model::agents::servers;
+use model::conf::services::compose::Application;
+use model::conf::types::{Conf, Service};
+use model::ids::{ConfVersion, NodeId, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::status::ClusterStatus;
+use model::status::risks::AcceptedRisk;
+use node::applications::compose;
 use node::databases;
-use rgmanager::files::{Files, Paths};
+use rgmanager::conf::store::{Files, Paths};
+use rgmanager::resources::started_services::StartRecords;
 use rgmanager::service_files::replica::Replica;
 use rgmanager::service_files::store::Store;
 use rgmanager::service_files::version::Content;
-use rgmanager::started::StartRecords;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use shared::agents::servers;
-use shared::conf::compose::Application;
-use shared::conf::model::{Conf, Service};
-use shared::ids::{ConfVersion, NodeId, ServiceName, Time};
-use shared::risks::AcceptedRisk;
-use shared::status::ClusterStatus;
-use shared::text::ServiceState;
 
 #[path = "../../../engine/tests/it/kept_json.rs"]
 mod kept_json;
@@ -44,7 +45,7 @@ fn configurations_and_intents_of_each_release_are_read_whole() {
             assert!(files.version(*version, digest).unwrap().is_some());
         }
         let conf = String::from_utf8(files.cluster_conf().unwrap().unwrap()).unwrap();
-        let loaded = shared::conf::load(&conf);
+        let loaded = model::conf::load(&conf);
         assert!(!loaded.has_errors(), "{:?}", loaded.findings);
         assert_eq!(loaded.conf.unwrap().version, ConfVersion(3));
         let intents: Intents = serde_json::from_slice(&files.intents().unwrap().unwrap()).unwrap();
@@ -89,7 +90,7 @@ fn status_of_each_release_is_read_whole() {
 fn node_of_0_3_0_is_read_whole() {
     let files = Files::open(Paths::below(&fixture("0.3.0", "node")));
     assert_eq!(files.versions().iter().map(|(version, _)| version.0).collect::<Vec<_>>(), Vec::from_iter(1..=10));
-    let loaded = shared::conf::load(&String::from_utf8(files.cluster_conf().unwrap().unwrap()).unwrap());
+    let loaded = model::conf::load(&String::from_utf8(files.cluster_conf().unwrap().unwrap()).unwrap());
     assert!(!loaded.has_errors(), "{:?}", loaded.findings);
     let intents: Intents = serde_json::from_slice(&files.intents().unwrap().unwrap()).unwrap();
     assert!(intents.services[&ServiceName::parse("api")].disabled && intents.standby.contains(&NodeId(3)));
@@ -119,7 +120,7 @@ fn node_of_d291225a_is_read_whole() {
     let release = "d291225a";
     assert_node_is_read_whole(release, &["files", "reports", "shop", "web"]);
     assert_folder_is_read(release, "/var/opt/files");
-    read_whole::<node::compose::ComposeRecord>(release, "node/run/cluster/compose/shop.record");
+    read_whole::<compose::ComposeRecord>(release, "node/run/cluster/compose/shop.record");
 
     let intents: Intents = read_whole(release, "node/var/lib/cluster/intents.json");
     let risks = AcceptedRisk::all(&intents.attributes.cluster, Time(0));
@@ -202,7 +203,7 @@ fn application_of_53b4085d_keeps_its_store_and_record() {
     let shop = Application::all_of(conf.service(&ServiceName::parse("shop")).unwrap()).next().unwrap();
     assert_eq!(shop.volumes_folder(), "/srv/shop.cluster/shop/volumes");
     assert_eq!(read("53b4085d", &format!("application{}/shop_uploads/1", shop.volumes_folder())), "1\n");
-    let record: node::compose::ComposeRecord = read_whole("53b4085d", "application/run/cluster/compose/shop.record");
+    let record: compose::ComposeRecord = read_whole("53b4085d", "application/run/cluster/compose/shop.record");
     assert_eq!(Vec::from_iter(record.parts.keys()), ["web", "worker"]);
 }
 
@@ -212,7 +213,7 @@ fn assert_node_is_read_whole(release: &str, running: &[&str]) {
     assert_eq!(files.versions().len(), stored.count());
     for (version, digest) in files.versions() {
         let name = format!("node/var/lib/cluster/conf/{}-{digest}.conf", version.0);
-        let loaded = shared::conf::load(&read(release, &name));
+        let loaded = model::conf::load(&read(release, &name));
         assert!(!loaded.has_errors(), "{name}: {:?}", loaded.findings);
     }
     let intents: Intents = read_whole(release, "node/var/lib/cluster/intents.json");
@@ -236,7 +237,7 @@ fn assert_folder_is_read(release: &str, mountpoint: &str) {
 }
 
 fn conf_of(release: &str, root: &str) -> Conf {
-    shared::conf::load(&read(release, &format!("{root}/etc/cluster/cluster.conf"))).conf.unwrap()
+    model::conf::load(&read(release, &format!("{root}/etc/cluster/cluster.conf"))).conf.unwrap()
 }
 
 fn read(release: &str, name: &str) -> String {

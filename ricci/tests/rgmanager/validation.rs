@@ -4,9 +4,9 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use model::conf::{Finding, Severity};
 use node::secrets::Secrets;
-use rgmanager::validation::validate;
-use shared::conf::{Finding, Severity};
+use rgmanager::conf::validation::validate;
 
 use crate::never::BlockingPipe;
 

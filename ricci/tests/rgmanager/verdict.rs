@@ -1,13 +1,13 @@
 //! Health judges the statuses of simulated clusters.
 
-use management::judgement::health::{Observation, Records, health};
-use shared::ids::{NodeId, Time};
-use shared::status::{ClusterStatus, Command};
-use shared::text::ServiceState;
+use management::health::{Observation, Records, health};
+use model::ids::{NodeId, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{ClusterStatus, Command};
 use sim::conf::Spec;
-use sim::params::Params;
 use sim::rng::Rng;
 use sim::sim::{Sim, Task};
+use sim::world::params::Params;
 
 fn status(sim: &Sim) -> ClusterStatus {
     sim.daemon(NodeId(1)).unwrap().engine.status(Time(sim.now))
@@ -42,7 +42,7 @@ fn enabled_service_that_does_not_run_is_never_green() {
             for _ in 0..80 {
                 sim.step();
                 let status = status(&sim);
-                let later = status.at.plus_ms(shared::status::UNSERVED_LIMIT_MS + 1);
+                let later = status.at.plus_ms(model::status::UNSERVED_LIMIT_MS + 1);
                 let problems = health(&Observation::Live(&status), &[], &Records::default(), later).problems;
                 let fine = [ServiceState::Started, ServiceState::Migrating, ServiceState::Disabled];
                 for idle in status.services.iter().filter(|it| !fine.contains(&it.state)) {

@@ -3,9 +3,9 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use model::ids::NodeName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use shared::ids::NodeName;
 
 use crate::RicciError;
 

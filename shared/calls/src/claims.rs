@@ -1,10 +1,10 @@
 //! What procedures may take away from a cluster, and the leases with which each ricci keeps them apart. A lease lives
 //! only in memory and ends unless its holder renews it. Only procedures ask for one: no other call is refused for it.
 
+use model::ids::{NodeName, Time};
+use model::sentence::Text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::ids::{NodeName, Time};
-use shared::sentence::Text;
 
 /// A lease that is not renewed ends after this time.
 pub const LEASE_MS: u64 = 30_000;

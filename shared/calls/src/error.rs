@@ -1,9 +1,9 @@
 //! Why a call of ricci failed, and what to do next.
 
 use management::wire::api::{Problem, ProblemCode, path};
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Text;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Text;
 
 use crate::Spec;
 

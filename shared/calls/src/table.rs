@@ -4,9 +4,9 @@ use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::PacemakerFiles;
 use imports::take_over::{PacemakerForecast, TakeOverFacts, TakeOverRecord, TakeOverStep};
 use management::formats::period::Period;
-use management::judgement::diagnosis::Diagnosis;
-use management::judgement::diagnosis::facts::{PeerAnswer, PeerQuestion};
-use management::judgement::diagnosis::repair::{RepairNode, RepairResult};
+use management::health::diagnosis::Diagnosis;
+use management::health::diagnosis::facts::{PeerAnswer, PeerQuestion};
+use management::health::diagnosis::repair::{RepairNode, RepairResult};
 use management::setup::applications::{
     ApplicationStep, ApplicationStepResult, ContainerStatus, HostFacts, HostNeeds, ImagesQuestion, ProjectFacts,
     ProjectQuery,
@@ -26,12 +26,12 @@ use management::wire::packages::{NodePackages, UpdatePackages};
 use management::wire::servers::{InspectServer, ServerFacts, ServerStep};
 use management::wire::service_files::{CompareFiles, FileDifferences, FileHistory, FilesStep, Programs};
 use management::wire::usage::NodeUsage;
-use shared::adoption::{Adoption, AdoptionForecast};
-use shared::agents::metadata::{AgentClass, AgentSchema};
-use shared::conf::service_files::FileSet;
-use shared::status::{self, Answer, ClusterStatus, Outcome, StreamItem};
-use shared::survival::{Survival, SurvivalQuery};
-use shared::why::{Assumption, Explanation, Prediction};
+use model::adoption::{Adoption, AdoptionForecast};
+use model::agents::metadata::{AgentClass, AgentSchema};
+use model::conf::services::service_files::FileSet;
+use model::placement::why::{Assumption, Explanation, Prediction};
+use model::status::{self, Answer, ClusterStatus, Outcome, StreamItem};
+use model::survival::{Survival, SurvivalQuery};
 
 use crate::Call;
 use crate::Verb::{Delete, Get, Post, Put};
@@ -145,7 +145,7 @@ pub const NODE_WHY: Call<(), Vec<Explanation>> = Call::new(Get, path::NODE_WHY);
 pub const PREDICT: Call<Assumption, Prediction> = Call::new(Post, path::PREDICT);
 pub const SURVIVAL: Call<SurvivalQuery, Survival> =
     Call::new(Post, path::SURVIVAL).server_timeout_s(20).ability("predict failures");
-pub const ACCEPT_RISK: Call<shared::risks::AcceptedRisk, ()> = Call::new(Post, path::RISKS);
+pub const ACCEPT_RISK: Call<status::risks::AcceptedRisk, ()> = Call::new(Post, path::RISKS);
 pub const REPEAT_CHECKS: Call<(), bool> =
     Call::new(Post, path::TRIALS).server_timeout_s(10).ability("repeat its checks");
 pub const FAIL_SERVICE: Call<api::FailService, Answer> = Call::new(Post, path::FAIL_SERVICE);

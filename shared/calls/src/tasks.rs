@@ -1,9 +1,9 @@
 //! The copies of the tasks of `ccs` that each ricci keeps, so that luci shows them and any machine can continue them.
 
+use model::ids::Time;
+use model::sentence::Text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::ids::Time;
-use shared::sentence::Text;
 
 /// `ccs` sends a running task at least this often.
 pub const SEND_EVERY_MS: u64 = 5_000;

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use calls::{Call, Exchange, RicciError, Verb, Wait};
+use model::ids::NodeName;
+use model::status::StreamPosition;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use shared::ids::NodeName;
-use shared::status::StreamPosition;
 
 pub use stream::StatusStream;
 
@@ -80,7 +80,7 @@ fn build(tls: &rustls::ClientConfig, timeouts: Timeouts, ping_timeout: Duration)
         .http2_keep_alive_timeout(ping_timeout)
         .pool_idle_timeout(timeouts.idle)
         .build()
-        .map_err(|error| RicciError::Tls(shared::chain(&error)))
+        .map_err(|error| RicciError::Tls(model::chain(&error)))
 }
 
 impl Ricci {
@@ -177,7 +177,7 @@ fn log_unreadable(error: &RicciError) {
 }
 
 fn silent(node: &NodeName, error: &reqwest::Error) -> RicciError {
-    let cause = shared::chain(error);
+    let cause = model::chain(error);
     if cause.contains(pinning::OTHER_CERTIFICATE) || cause.contains("invalid peer certificate") {
         return RicciError::OtherCertificate { node: node.clone() };
     }

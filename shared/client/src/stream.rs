@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use calls::RicciError;
-use shared::ids::NodeName;
-use shared::status::StreamItem;
+use model::ids::NodeName;
+use model::status::StreamItem;
 
 use crate::{log_unreadable, silent};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use shared::sentence;
+use model::sentence;
 
 use crate::Report;
 use crate::report::{SourceLocation, short};

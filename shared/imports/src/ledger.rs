@@ -1,7 +1,7 @@
 //! Collects what becomes of each element of the old files while several steps translate them. An element that no step
 //! handles is reported as not translated, so nothing is dropped silently.
 
-use shared::sentence::Text;
+use model::sentence::Text;
 
 use crate::Report;
 use crate::report::{Outcome, SourceLocation};

@@ -1,14 +1,14 @@
 //! The report of an import: the outcome of each line, mistakes in the old files, and open decisions.
 //! Filled by the parsers and the translation; shown by luci and `ccs`.
 
-pub(crate) use shared::conf::finding::short;
+pub(crate) use model::conf::finding::short;
 use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
-use shared::conf::Severity;
-use shared::sentence::Text;
+use model::conf::Severity;
+use model::sentence::Text;
 
 use crate::File;
 

@@ -1,10 +1,10 @@
 //! The result of an import, and the cluster.conf that its edits create. Independent of the format.
 
+use model::conf::edit::apply_all;
+use model::conf::{Document, Edit, EditError, Severity, load, new_document};
+use model::ids::NodeName;
 use schemars::JsonSchema;
 use serde::Serialize;
-use shared::conf::edit::apply_all;
-use shared::conf::{Document, Edit, EditError, Severity, load, new_document};
-use shared::ids::NodeName;
 
 use crate::File;
 use crate::report::{Mistake, Report};

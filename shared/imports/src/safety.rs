@@ -1,9 +1,10 @@
 //! Fencing for an imported cluster that lacks it: the question, and the watchdog and quorum device that answer it.
 
-use shared::conf::edit::{Attributes, InstanceSpec, MethodSpec};
-use shared::conf::{Edit, watchdog};
-use shared::ids::NodeName;
-use shared::sentence;
+use model::conf::Edit;
+use model::conf::cluster::watchdog;
+use model::conf::edit::{Attributes, InstanceSpec, MethodSpec};
+use model::ids::NodeName;
+use model::sentence;
 
 use crate::answers::{QUORUM_DEVICE, WATCHDOG};
 use crate::report::{Control, Question, SourceLocation, short};

@@ -1,8 +1,8 @@
 //! Normalizes the files of any format: encodings, line ends, and characters that a web page or a Chinese input method
 //! substituted for ASCII. Used by each file's parser.
 
-use shared::conf::encoding;
-use shared::sentence;
+use model::conf::document::encoding;
+use model::sentence;
 
 use crate::{File, Report};
 

@@ -1,8 +1,8 @@
 //! Builds the parts of edits that several formats need.
 
-use shared::agents::mapping;
-use shared::conf::edit::{AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, ResourceSpec};
-use shared::ids::{DomainName, NodeName};
+use model::agents::mapping;
+use model::conf::edit::{AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, ResourceSpec};
+use model::ids::{DomainName, NodeName};
 
 /// Empty values are left out.
 pub(crate) fn attributes<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Attributes {

@@ -8,83 +8,60 @@
 #[macro_use]
 mod macros;
 
-pub mod claims;
-mod cluster;
-mod context;
-pub mod entries;
-mod failure;
-mod guard;
-mod handover;
-mod managers;
-mod preview;
-mod procedure;
-mod runner;
+pub mod applications;
+pub mod clusters;
+pub mod databases;
+pub mod drills;
+pub mod fence_tests;
+pub mod folders;
+pub mod runner;
 mod saved;
-mod service;
-mod task;
+mod steps;
+pub mod take_over;
+pub mod templates;
 
-pub mod application;
-pub mod backup;
-pub mod copy;
-pub mod database;
-pub mod drill;
-pub mod fence_test;
-pub mod folder;
-pub mod hand_back;
-pub mod join;
-pub mod keepalived;
-pub mod leave;
-pub mod maintenance;
-pub mod network_work;
-pub mod pairings;
-pub mod rehearsal;
-pub mod restore;
-pub mod rolling_restart;
 pub mod service_files;
 pub mod storage;
-pub mod take_over;
-pub mod template;
-pub mod witness;
 
-pub use cluster::{BoxFuture, Cluster, Event, View, check_edits};
-pub use failure::{Failure, Result, UnknownName};
-pub use preview::preview;
-pub use procedure::{AnyProcedure, Pause, Stage};
-pub use runner::{RunOutcome, admit, cancel, run};
+pub use runner::cluster::{BoxFuture, Cluster, Event, View, check_edits};
+pub use runner::failure::{Failure, Result, UnknownName};
+pub use runner::preview::preview;
+pub use runner::procedure::{AnyProcedure, Pause, Stage};
+pub use runner::stages::{RunOutcome, admit, cancel, run};
+pub use runner::task::{EditConf, NoteKey, Registration, RequestState, StepRecord, StepState, Task, TaskControl};
 pub use saved::{SavedTask, StepResult};
-pub use task::{EditConf, NoteKey, Registration, RequestState, StepRecord, StepState, Task, TaskControl};
 
 plans! {
-    CreateCluster(join::CreateCluster) is CreateCluster,
-    ImportCluster(join::ImportCluster) is ImportCluster,
-    AddNode(join::AddNode) is AddNode,
-    PairNode(join::PairNode) is PairNode,
-    DeleteNode(leave::DeleteNode) is DeleteNode,
-    DestroyCluster(leave::DestroyCluster) is DestroyCluster,
-    FenceTest(fence_test::FenceTest) is ProveFencing,
+    CreateCluster(clusters::join::CreateCluster) is CreateCluster,
+    ImportCluster(clusters::join::ImportCluster) is ImportCluster,
+    AddNode(clusters::join::AddNode) is AddNode,
+    PairNode(clusters::join::PairNode) is PairNode,
+    DeleteNode(clusters::leave::DeleteNode) is DeleteNode,
+    DestroyCluster(clusters::leave::DestroyCluster) is DestroyCluster,
+    FenceTest(fence_tests::FenceTest) is ProveFencing,
     Storage(storage::Storage) is Storage,
-    Maintenance(maintenance::Maintenance) is Maintenance,
-    Template(template::Creation) is CreateService,
-    Database(database::AddDatabase) is CreateService,
-    Application(application::adopt::AddApplication) is CreateService,
-    UpdateApplication(application::update::UpdateApplication) is UpdateApplication,
-    MoveVolumes(application::move_volumes::MoveVolumes) is UpdateApplication,
-    RemoveApplication(application::remove::RemoveApplication) is RemoveApplication,
-    AddFolder(folder::add::AddFolder) is Folder,
-    GrowFolder(folder::grow::GrowFolder) is Folder,
-    RemoveFolder(folder::remove::RemoveFolder) is Folder,
+    Maintenance(clusters::maintenance::Maintenance) is Maintenance,
+    Template(templates::Creation) is CreateService,
+    Database(databases::add::AddDatabase) is CreateService,
+    Application(applications::adopt::AddApplication) is CreateService,
+    UpdateApplication(applications::update::UpdateApplication) is UpdateApplication,
+    MoveVolumes(applications::move_volumes::MoveVolumes) is UpdateApplication,
+    RemoveApplication(applications::remove::RemoveApplication) is RemoveApplication,
+    AddFolder(folders::add::AddFolder) is Folder,
+    GrowFolder(folders::grow::GrowFolder) is Folder,
+    RemoveFolder(folders::remove::RemoveFolder) is Folder,
     SyncFiles(service_files::SyncFiles) is SyncFiles,
-    Copy(copy::AddCopy) is AddCopy,
-    RollingRestart(rolling_restart::RollingRestart) is RollingRestart,
-    Backup(backup::BackUp) is Backup,
-    Restore(restore::Restore) is Restore,
-    Rehearsal(rehearsal::Rehearsal) is Rehearse,
-    Drill(drill::Drill) is Drill,
-    NetworkWork(network_work::NetworkWork) is NetworkWork,
-    Witness(witness::Witness) is Witness,
-    TakeOver(take_over::TakeOver) is TakeOver,
-    HandBack(hand_back::HandBack) is HandBack,
-    Keepalived(keepalived::TakeOverKeepalived) is TakeOver,
+    Copy(databases::add_copy::AddCopy) is AddCopy,
+    RollingRestart(databases::rolling_restart::RollingRestart) is RollingRestart,
+    Backup(databases::backups::BackUp) is Backup,
+    Restore(databases::restore::Restore) is Restore,
+    Rehearsal(drills::rehearsal::Rehearsal) is Rehearse,
+    Drill(drills::Drill) is Drill,
+    NetworkWork(clusters::network_work::NetworkWork) is NetworkWork,
+    Witness(clusters::witness::Witness) is Witness,
+    TakeOver(take_over::pacemaker::TakeOver) is TakeOver,
+    HandBack(take_over::hand_back::HandBack) is HandBack,
+    Keepalived(take_over::keepalived::TakeOverKeepalived) is TakeOver,
 }
 
 named! {

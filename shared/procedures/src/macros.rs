@@ -40,7 +40,7 @@ macro_rules! steps {
             pub enum Step { $($(#[$inner])* $variant = $text,)+ }
         }
 
-        impl $crate::procedure::Steps for Step {
+        impl $crate::runner::procedure::Steps for Step {
             const LABELS: &'static [(&'static str, &'static str)] = &[$(($text, $label)),+];
 
             fn stored(self) -> &'static str {
@@ -78,7 +78,7 @@ macro_rules! plans {
 
             /// The stored name and the label of every step. Steps with one name have one label.
             pub fn all_steps() -> impl Iterator<Item = (&'static str, &'static str)> {
-                use procedure::{Procedure, Steps};
+                use $crate::runner::procedure::{Procedure, Steps};
                 [$(<<$procedure as Procedure>::Step as Steps>::LABELS),+].into_iter().flatten().copied()
             }
         }

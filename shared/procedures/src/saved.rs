@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use calls::tasks::Revision;
+use model::ids::{NodeName, Time};
+use model::sentence::Text;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use shared::ids::{NodeName, Time};
-use shared::sentence::Text;
 
 use crate::{Plan, RequestState, StepRecord};
 

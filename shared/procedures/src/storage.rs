@@ -3,20 +3,21 @@
 
 use calls::claims::Claim;
 use futures_util::future::join_all;
-use management::judgement::checks::Severity;
+use management::health::checks::Severity;
 use management::setup::review::Finding;
 use management::setup::storage::{self, InspectionRequest, NodeFacts, Plan, ReceivedInspection, StepRequest};
+use model::conf::{Document, Edit, load};
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::{Sentence, Text};
 use serde::{Deserialize, Serialize};
-use shared::conf::{Document, Edit, load};
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::{Sentence, Text};
 
-use crate::cluster::Cluster;
-use crate::context::{Context, saved};
-use crate::failure::{Failure, Result, outdated};
-use crate::preview::Preview;
-use crate::procedure::{Preconditions, Procedure, Stage, called};
+use super::runner::guard;
+use crate::runner::cluster::Cluster;
+use crate::runner::context::{Context, saved};
+use crate::runner::failure::{Failure, Result, outdated};
+use crate::runner::preview::Preview;
+use crate::runner::procedure::{Preconditions, Procedure, Stage, called};
 
 steps! {
     Prepare = "storage": "Prepare the storage",
@@ -154,7 +155,7 @@ impl Procedure for Storage {
     /// Changes are discarded only right after the review. `prepare` erases disks on the same condition.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         if step == Step::Prepare && matches!(self.step_of(ctx)?, storage::Step::ConnectDrbd { discard: true, .. }) {
-            crate::guard::require_consent(ctx)?;
+            guard::require_consent(ctx)?;
         }
         Ok(())
     }

@@ -6,7 +6,8 @@ use anyhow::{Result, ensure};
 use browser::chromium::Script;
 use browser::person::test;
 use browser::stage::{CLUSTER, PASSWORD, Stage, USER, host_of, tell, version};
-use lab::{Endpoint, LabOptions, iscsi, wait_for};
+use lab::network::iscsi;
+use lab::{Endpoint, LabOptions, wait_for};
 
 /// Emulated machines are several times slower.
 const SLOW: Duration = Duration::from_secs(300);

@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use shared::ids::{NodeName, ServiceName};
-use shared::socket::{PutConfResult, Reply, SOCKET_PATH, SocketRequest};
-use shared::status::{ClusterStatus, Membership, ReadyState, ServiceStatus};
-use shared::text::ServiceState;
+use model::conf::cluster::corosync;
+use model::control_socket::{PutConfResult, Reply, SOCKET_PATH, SocketRequest};
+use model::ids::{NodeName, ServiceName};
+use model::rhel6_text::ServiceState;
+use model::status::{ClusterStatus, Membership, ReadyState, ServiceStatus};
 
 use crate::{BMC_PASSWORD, BMC_USER, Endpoint, Lab, LabOptions, before_the_test, bmc_address, host_name, wait_for};
 
@@ -212,12 +213,12 @@ impl Cluster {
     /// Prepares the hosts' disks and leaves the hosts off.
     pub fn prepare(options: ClusterOptions, lab_options: impl FnOnce(usize) -> LabOptions) -> Result<Self> {
         let conf = options.conf(1);
-        let loaded = shared::conf::load(&conf);
+        let loaded = model::conf::load(&conf);
         if loaded.has_errors() {
             bail!("the lab's own cluster.conf is not accepted: {:?}", loaded.findings);
         }
         let compiled = loaded.conf.context("the lab's own cluster.conf cannot be read")?;
-        let corosync = shared::conf::corosync::render_corosync_conf(&compiled, &Default::default());
+        let corosync = corosync::render_corosync_conf(&compiled, &Default::default());
         let machines = lab_options(options.hosts);
         let machines = if options.witness { machines.with_console() } else { machines };
         let lab = Lab::create(

@@ -15,12 +15,13 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail};
 
-use crate::disk::Disk;
+use crate::machine::disk::{self, Disk};
+use crate::machine::{netns, process, sweep};
+use crate::network::plan::{self, CONSOLE, Endpoint, MAX_HOSTS, Nic};
 use crate::options::{DiskOptions, LabOptions};
-use crate::plan::{CONSOLE, Endpoint, MAX_HOSTS, Nic};
 use crate::protocol::{BmcMode, CableFault, LabState, Reply, Request, ask, fingerprint};
 use crate::run::ended_within;
-use crate::{before_the_test, disk, image, inside, netns, plan, process, sweep};
+use crate::{before_the_test, image, inside};
 
 /// A lab shuts down within a second; the margin is for loaded machines.
 const END_LIMIT: Duration = Duration::from_secs(30);
@@ -99,7 +100,7 @@ impl Lab {
         if options.image.is_empty() {
             options.image = image::find()?;
         }
-        sweep().context("cannot remove what a dead lab left")?;
+        sweep::sweep().context("cannot remove what a dead lab left")?;
         let name = options.name.get_or_insert_with(unique_name).clone();
         let folder = make_folder(&name)?;
         process::write_identity(&folder.join("owner"), std::process::id())?;

@@ -9,7 +9,7 @@ use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
 use crate::image;
-use crate::plan::CONSOLE;
+use crate::network::plan::CONSOLE;
 
 /// Options for a new lab. Start with `LabOptions::hosts(3)` and chain the methods below.
 #[derive(Clone, Debug, Serialize, Deserialize)]

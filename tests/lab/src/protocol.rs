@@ -12,16 +12,16 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use serde::{Deserialize, Serialize};
 
-use crate::plan::Nic;
+use crate::network::plan::Nic;
 
 /// What handle and keeper must agree on; the `lab` binary may be older than the program that uses the library.
 const AGREED: [&str; 16] = [
-    include_str!("cgroup.rs"),
-    include_str!("disk.rs"),
+    include_str!("machine/cgroup.rs"),
+    include_str!("machine/disk.rs"),
     include_str!("image.rs"),
-    include_str!("netns.rs"),
+    include_str!("machine/netns.rs"),
     include_str!("options.rs"),
-    include_str!("plan.rs"),
+    include_str!("network/plan.rs"),
     include_str!("protocol.rs"),
     include_str!("inside/bmc.rs"),
     include_str!("inside/enter.rs"),

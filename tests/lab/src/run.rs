@@ -16,7 +16,7 @@ use rustix::process::{Pid, PidfdFlags};
 
 use crate::handle::Lab;
 use crate::inside::TIMED_OUT;
-use crate::plan::Endpoint;
+use crate::network::plan::Endpoint;
 
 /// PATH of the machine's own tools, and of a host.
 pub(crate) const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

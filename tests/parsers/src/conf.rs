@@ -3,11 +3,12 @@
 use std::fmt::Write as _;
 use std::sync::LazyLock;
 
-use shared::conf::corosync::{RenderOptions, digest_of, render_corosync_conf};
-use shared::conf::delta::Delta;
-use shared::conf::diff::diff;
-use shared::conf::model::Conf;
-use shared::conf::{load, load_view, secret, validation};
+use model::conf::changes::delta::Delta;
+use model::conf::changes::diff::diff;
+use model::conf::cluster::corosync::{RenderOptions, digest_of, render_corosync_conf};
+use model::conf::secrets::masking;
+use model::conf::types::Conf;
+use model::conf::{agent_validation, load, load_view};
 
 /// corosync reads lines up to this length.
 const COROSYNC_LINE_MAX: usize = 511;
@@ -24,8 +25,8 @@ pub(crate) fn check(text: &str) {
     let loaded = load(text);
     assert_eq!(loaded.document.print(), text, "the text is not kept");
     assert_eq!(load_view(text), loaded.conf);
-    validation::questions(&loaded, None);
-    secret::mask_text(text);
+    agent_validation::questions(&loaded, None);
+    masking::mask_text(text);
     if let Some(conf) = &loaded.conf {
         check_corosync_conf(&corosync_conf(conf));
         check_comparisons(conf, !loaded.has_errors());

@@ -1,9 +1,9 @@
 //! Calls of the stand-ins for Pacemaker's tools, one per line. Each call sees the changes of the earlier ones.
 
 use commands::crm::{Cluster, TOOLS, answer};
+use model::attributes::Attributes;
+use model::conf::Document;
 use serde_json::json;
-use shared::attributes::Attributes;
-use shared::conf::Document;
 
 const CALLS: &str = "attrd_updater -n #role-db -U Promoted -N node2
 crm_master -l reboot -v -INFINITY

@@ -2,7 +2,7 @@
 
 use imports::decode;
 use imports::heartbeat::{Folder, GROUPS_MAX, import};
-use shared::conf::Document;
+use model::conf::Document;
 
 /// The files in the order of a text, and the character between them.
 const FILES: [&str; 5] = ["ha.cf", "haresources", "authkeys", "ldirectord.cf", "cib.xml"];
@@ -17,7 +17,7 @@ provider="heartbeat"><instance_attributes id="i"><attributes><nvpair id="n" name
 
 pub(crate) fn samples() -> Vec<String> {
     let fixtures = ["directors", "mysql", "nginx", "serial"].map(|name| {
-        let folder = format!("shared/tests/fixtures/heartbeat/{name}");
+        let folder = format!("shared/model/tests/fixtures/heartbeat/{name}");
         FILES.map(|file| crate::files(&folder, file).concat()).join(SEPARATOR)
     });
     let with_crm = [&format!("{HA_CF}crm on\n"), "", "", "", CIB].join(SEPARATOR);

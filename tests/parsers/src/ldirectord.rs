@@ -1,10 +1,10 @@
 //! `ldirectord.cf`.
 
-use shared::conf::ldirectord::{Change, change, parse, repair};
+use model::conf::services::ldirectord::{Change, change, parse, repair};
 
 pub(crate) fn samples() -> Vec<String> {
     let plain = "virtual=192.0.2.80:80\n\treal=192.0.2.11:80 gate 5 \"/ok\", \"OK\"\n    #real=192.0.2.12:80 gate\nvirtual6=[fd00::1]:53\n";
-    crate::files("shared/tests/fixtures/heartbeat/directors", "ldirectord.cf")
+    crate::files("shared/model/tests/fixtures/heartbeat/directors", "ldirectord.cf")
         .into_iter()
         .chain([plain.to_owned()])
         .collect()

@@ -1,7 +1,7 @@
 //! Every parser of external input, and the properties for any input: no panic, and written values read back unchanged.
 //!
 //! `tests/damaged.rs` feeds a fixed number of damaged texts to each parser, the program `parsers` runs for minutes, and
-//! `cargo xtask fuzz` runs the targets in `fuzz/`. Messages between members are tested in `sim::nonsense`.
+//! `cargo xtask fuzz` runs the targets in `tests/fuzz/`. Messages between members are tested in `sim::nonsense`.
 
 mod answers;
 mod certificate;
@@ -47,21 +47,21 @@ pub const PARSERS: [Parser; 20] = [
         check: conf::check,
         samples: conf::samples,
         large: conf::large,
-        sources: &["shared/src/conf", "shared/src/agents", "shared/tests/it"],
+        sources: &["shared/model/src/conf", "shared/model/src/agents", "shared/model/tests/it"],
     },
     Parser {
         name: "corosync-conf",
         check: conf::check_digest,
         samples: conf::corosync_samples,
         large: conf::large,
-        sources: &["shared/src/conf/corosync.rs"],
+        sources: &["shared/model/src/conf/cluster/corosync.rs"],
     },
     Parser {
         name: "heartbeat",
         check: heartbeat::check,
         samples: heartbeat::samples,
         large: heartbeat::large,
-        sources: &["shared/imports/src/heartbeat", "shared/tests/it/heartbeat.rs"],
+        sources: &["shared/imports/src/heartbeat", "shared/model/tests/it/heartbeat.rs"],
     },
     Parser {
         name: "pacemaker",
@@ -75,7 +75,7 @@ pub const PARSERS: [Parser; 20] = [
         check: crm::check,
         samples: crm::samples,
         large: crm::large,
-        sources: &["ricci/commands/src/crm", "shared/src/attributes.rs"],
+        sources: &["ricci/commands/src/crm", "shared/model/src/attributes.rs"],
     },
     Parser {
         name: "keepalived",
@@ -89,21 +89,21 @@ pub const PARSERS: [Parser; 20] = [
         check: ldirectord::check,
         samples: ldirectord::samples,
         large: ldirectord::large,
-        sources: &["shared/src/conf/ldirectord"],
+        sources: &["shared/model/src/conf/services/ldirectord"],
     },
     Parser {
         name: "agent-metadata",
         check: lines::check_metadata,
         samples: lines::metadata,
         large: lines::large_metadata,
-        sources: &["shared/src/agents/metadata", "shared/tests/it/metadata.rs"],
+        sources: &["shared/model/src/agents/metadata", "shared/model/tests/it/metadata.rs"],
     },
     Parser {
         name: "ricci-message",
         check: lines::check_message,
         samples: lines::messages,
         large: lines::large_message,
-        sources: &["ricci/src/agent/legacy"],
+        sources: &["ricci/src/legacy"],
     },
     Parser {
         name: "program-output",
@@ -111,9 +111,9 @@ pub const PARSERS: [Parser; 20] = [
         samples: lines::outputs,
         large: lines::large_output,
         sources: &[
-            "ricci/src/agent/log.rs",
-            "ricci/rgmanager/src/systemd/unit.rs",
-            "ricci/rgmanager/src/kernel_events",
+            "ricci/src/host/log.rs",
+            "ricci/rgmanager/src/resources/systemd/unit.rs",
+            "ricci/rgmanager/src/resources/kernel_events",
         ],
     },
     Parser {
@@ -121,14 +121,18 @@ pub const PARSERS: [Parser; 20] = [
         check: lines::check_socket,
         samples: lines::socket_lines,
         large: lines::large_socket,
-        sources: &["shared/src/socket.rs", "shared/src/status/mod.rs", "shared/src/why.rs"],
+        sources: &[
+            "shared/model/src/control_socket.rs",
+            "shared/model/src/status/mod.rs",
+            "shared/model/src/placement/why.rs",
+        ],
     },
     Parser {
         name: "secret-marks",
         check: secrets::check,
         samples: secrets::samples,
         large: secrets::large,
-        sources: &["shared/management/src/formats/secret_marks.rs", "shared/src/conf", "shared/src/agents"],
+        sources: &["shared/management/src/formats/secret_marks.rs", "shared/model/src/conf", "shared/model/src/agents"],
     },
     Parser {
         name: "kernel-tables",
@@ -146,7 +150,7 @@ pub const PARSERS: [Parser; 20] = [
         check: servers::check,
         samples: servers::samples,
         large: servers::large,
-        sources: &["ricci/src/agent/servers/config.rs", "shared/management/src/setup/databases/edits.rs"],
+        sources: &["ricci/src/servers/config.rs", "shared/management/src/setup/databases/edits.rs"],
     },
     Parser {
         name: "server-answer",
@@ -192,7 +196,11 @@ pub const PARSERS: [Parser; 20] = [
         check: values::check,
         samples: values::samples,
         large: values::large,
-        sources: &["shared/src/conf/duration.rs", "shared/src/agents/footprint.rs", "shared/src/conf/sealed.rs"],
+        sources: &[
+            "shared/model/src/conf/duration.rs",
+            "shared/model/src/agents/footprint.rs",
+            "shared/model/src/conf/secrets/sealed.rs",
+        ],
     },
 ];
 

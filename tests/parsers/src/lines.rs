@@ -1,9 +1,9 @@
 //! Program output: agents, tools of the old ricci protocol, systemd, the kernel, and rgmanager on its socket.
 
+use model::agents::metadata::{AgentClass, parse};
+use model::control_socket::{Reply, SocketRequest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use shared::agents::metadata::{AgentClass, parse};
-use shared::socket::{Reply, SocketRequest};
 
 const METADATA: &str = r#"a warning
 <?xml version="1.0"?><!DOCTYPE resource-agent SYSTEM "ra-api-1.dtd">
@@ -68,8 +68,8 @@ pub(crate) fn messages() -> Vec<String> {
 }
 
 pub(crate) fn check_message(text: &str) {
-    if let Some(once) = ricci::agent::rewrite_message(text) {
-        assert_eq!(ricci::agent::rewrite_message(&once).as_ref(), Some(&once), "what was written is read otherwise");
+    if let Some(once) = ricci::rewrite_message(text) {
+        assert_eq!(ricci::rewrite_message(&once).as_ref(), Some(&once), "what was written is read otherwise");
     }
 }
 
@@ -83,7 +83,7 @@ pub(crate) fn outputs() -> Vec<String> {
 }
 
 pub(crate) fn check_output(text: &str) {
-    ricci::agent::read_log(text);
+    ricci::read_log(text);
     rgmanager::read_output(text);
 }
 

@@ -3,7 +3,7 @@
 use imports::Import;
 use imports::pacemaker::{Input, PacemakerFiles, RESOURCES_MAX, import};
 use imports::take_over::{PacemakerStatus, agent_attributes};
-use shared::conf::Document;
+use model::conf::Document;
 
 const SEPARATOR: &str = "\u{1c}";
 const FOLDER: &str = "shared/imports/tests/fixtures/pacemaker";

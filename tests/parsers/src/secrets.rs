@@ -3,10 +3,10 @@
 use std::sync::LazyLock;
 
 use management::formats::secret_marks::{mark, put_back};
-use shared::conf::diff::{diff, line_diff};
-use shared::conf::sealed::referred;
-use shared::conf::secret::{MASK, find, is_secret, mask_text};
-use shared::conf::{Document, load, load_view};
+use model::conf::changes::diff::{diff, line_diff};
+use model::conf::secrets::masking::{MASK, find, is_secret, mask_text};
+use model::conf::secrets::sealed::referred;
+use model::conf::{Document, load, load_view};
 
 /// The prefix of placeholders; a text that already contains it can be refused.
 const MARK: &str = "[secret ";

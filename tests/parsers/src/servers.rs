@@ -2,7 +2,7 @@
 //! database.
 
 use management::setup::databases::edits::{read_access, read_settings, write_access, write_settings};
-use ricci::agent::read_server_config;
+use ricci::read_server_config;
 
 const NGINX: &str = "http {\n  server { listen [::]:80 default_server; root \"/var/www\"; } # listen 1;\n}\n";
 const REDIS: &str = "# requirepass foobared\nbind 127.0.0.1 -::1\nsave \"\"\n";

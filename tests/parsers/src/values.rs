@@ -4,10 +4,11 @@ use std::net::IpAddr;
 
 use imports::heartbeat::ha_cf::parse_time_ms;
 use management::formats::page::Page;
-use shared::agents::footprint::parse_address;
-use shared::conf::duration::{atoi, is_duration, parse_duration_ms, parse_duration_s};
-use shared::conf::{Document, Edit, apply, new_document, sealed};
-use shared::ids::{NodeName, ServiceName};
+use model::agents::footprint::parse_address;
+use model::conf::duration::{atoi, is_duration, parse_duration_ms, parse_duration_s};
+use model::conf::secrets::sealed;
+use model::conf::{Document, Edit, apply, new_document};
+use model::ids::{NodeName, ServiceName};
 
 const SAMPLES: [&str; 14] = [
     "https://www.example.com:8443/a.php?b=c#d",

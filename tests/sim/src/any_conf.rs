@@ -2,14 +2,14 @@
 //! the group, and the invariants must hold. Used by `tests/any_conf.rs` and by the fuzz target `running-conf`.
 
 use engine::law;
-use shared::conf::model::Conf;
-use shared::ids::NodeId;
+use model::conf::types::Conf;
+use model::ids::NodeId;
 
 use crate::conf::{Spec, from_text};
 use crate::faults::NodeFaultKind;
-use crate::params::Params;
 use crate::rng::Rng;
 use crate::sim::Sim;
+use crate::world::params::Params;
 
 /// Larger clusters only take longer.
 const NODES_MAX: usize = 4;
@@ -52,7 +52,7 @@ pub fn samples() -> Vec<String> {
 /// Starts the cluster and disturbs it. Returns `false` if the checks refuse the text or the simulator has no model of
 /// its nodes. Panics if a member panics or an invariant is violated.
 pub fn run(text: &str, seed: u64) -> bool {
-    let Some(conf) = shared::conf::load(text).accept().ok().filter(is_modelled) else { return false };
+    let Some(conf) = model::conf::load(text).accept().ok().filter(is_modelled) else { return false };
     let count = u32::try_from(conf.nodes.len()).unwrap_or_default();
     let mut sim = Sim::new(Params::calm(count == 2), Rng::new(seed), law::check, count, &from_text(text));
     (1..=count).for_each(|id| sim.boot(NodeId(id)));

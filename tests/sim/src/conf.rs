@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use engine::ConfText;
-use shared::conf::{Document, Edit, apply};
-use shared::feature;
-use shared::ids::{ConfVersion, ServiceName};
+use model::conf::{Document, Edit, apply};
+use model::feature;
+use model::ids::{ConfVersion, ServiceName};
 
 use crate::databases::{DATABASE, DatabaseSpec, Shortcut};
 use crate::rng::Rng;
@@ -280,7 +280,7 @@ impl Spec {
 
     /// A rolling upgrade is under way, from one or two releases that support this configuration.
     pub(crate) fn add_older_members(&mut self, rng: &mut Rng) {
-        let Some(conf) = shared::conf::load_view(&self.render(false).text) else { return };
+        let Some(conf) = model::conf::load_view(&self.render(false).text) else { return };
         let fits = |protocol: &u8| *protocol < engine::PROTOCOL && feature::missing(&conf, *protocol).is_none();
         let older: Vec<u8> = RELEASED_PROTOCOLS.into_iter().filter(fits).collect();
         let Some((&one, &other)) = rng.pick(&older).zip(rng.pick(&older)) else { return };
@@ -482,7 +482,7 @@ impl Spec {
         text.push_str("</rm>\n</cluster>\n");
         self.rules.into_iter().for_each(|seed| crate::rules::add(&mut text, self, seed));
         let text = self.apply_renames(text);
-        ConfText { version: ConfVersion(self.version), digest: shared::conf::digest(&text), text }
+        ConfText { version: ConfVersion(self.version), digest: model::conf::digest(&text), text }
     }
 }
 
@@ -539,8 +539,8 @@ fn render_service(text: &mut String, index: usize, service: &ServiceSpec, more: 
 
 /// A cluster.conf written by hand.
 pub fn from_text(text: &str) -> ConfText {
-    let version = shared::conf::load_view(text).map_or(ConfVersion(0), |conf| conf.version);
-    ConfText { version, digest: shared::conf::digest(text), text: text.to_owned() }
+    let version = model::conf::load_view(text).map_or(ConfVersion(0), |conf| conf.version);
+    ConfText { version, digest: model::conf::digest(text), text: text.to_owned() }
 }
 
 /// A cluster.conf of this size: an address and a script per service, each service in a domain of three nodes.
@@ -595,7 +595,7 @@ mod tests {
             }
             for _ in 0..4 {
                 let text = spec.render(false).text;
-                let loaded = shared::conf::load(&text);
+                let loaded = model::conf::load(&text);
                 assert!(!loaded.has_errors(), "{text}\n{:?}", loaded.findings);
                 spec.change(&mut rng);
             }

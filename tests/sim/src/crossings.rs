@@ -7,6 +7,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
+use super::world::operator;
 use crate::scenario::{Stage, run_until};
 use crate::sim::Sim;
 
@@ -216,7 +217,7 @@ impl Sim {
         self.wait_out(|sim| {
             let is_open = |it: &&crate::sim::TrackedRequest| it.accepted != Some(false) && !it.finished;
             let open = sim.asked.values().filter(is_open).find(|it| sim.lives(it.node, it.pid));
-            open.map(|it| format!("\"{}\" does not end", crate::operator::describe(&it.command)))
+            open.map(|it| format!("\"{}\" does not end", operator::describe(&it.command)))
         });
         self.heal();
         self.wait_out(|sim| sim.unmet().into_iter().next().inspect(|_| sim.maintain()));

@@ -1,7 +1,7 @@
 //! A server that exits a moment after each start, on every node. Its recovery must slow down.
 
 use engine::Event;
-use shared::ids::{NodeId, ResourceName, ServiceName};
+use model::ids::{NodeId, ResourceName, ServiceName};
 
 use crate::sim::{Sim, Task};
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use engine::{DatabaseMessage, Decision, Event, Message};
-use shared::conf::watchdog;
-use shared::feature;
-use shared::ids::{NodeId, ServiceName};
-use shared::status::Command;
+use model::conf::cluster::watchdog;
+use model::feature;
+use model::ids::{NodeId, ServiceName};
+use model::status::Command;
 
-use crate::cpg::Item;
 use crate::rng::Rng;
 use crate::sim::{Sim, Task};
+use crate::world::cpg::Item;
 
 /// A fault that hits a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -321,7 +321,7 @@ impl Sim {
         let Some(on) = self.some_daemon() else { return };
         let services = self.known_services();
         let Some(service) = self.rng.pick(&services).cloned() else { return };
-        let node = shared::ids::NodeName(format!("n{}", self.some_node()));
+        let node = model::ids::NodeName(format!("n{}", self.some_node()));
         let command = match self.rng.below(30) {
             0..=3 => Command::Enable { service, on: None, by_domain: true },
             4..=5 => Command::Enable { service, on: None, by_domain: false },
@@ -350,7 +350,7 @@ impl Sim {
         let Some(on) = self.some_daemon() else { return };
         let services = self.known_services();
         let Some(service) = self.rng.pick(&services).cloned() else { return };
-        let node = shared::ids::NodeName(format!("n{}", self.some_node()));
+        let node = model::ids::NodeName(format!("n{}", self.some_node()));
         let command = match self.rng.below(10) {
             0..=1 => Command::Standby { node },
             2..=4 => Command::Unstandby { node },
@@ -364,7 +364,7 @@ impl Sim {
     fn draw_acknowledgement(&mut self, on: NodeId) {
         let off: Vec<NodeId> = self.nodes.iter().filter(|(_, node)| !node.power).map(|(&id, _)| id).collect();
         if let Some(&id) = self.rng.pick(&off) {
-            self.request(on, Command::AcknowledgeFence { node: shared::ids::NodeName(format!("n{id}")) });
+            self.request(on, Command::AcknowledgeFence { node: model::ids::NodeName(format!("n{id}")) });
         }
     }
 
@@ -453,7 +453,7 @@ impl Sim {
         if state.locked {
             commands.push(Command::Unlock);
         }
-        let name = |id: &NodeId| shared::ids::NodeName(format!("n{id}"));
+        let name = |id: &NodeId| model::ids::NodeName(format!("n{id}"));
         commands.extend(state.standby.iter().map(|id| Command::Unstandby { node: name(id) }));
         for (service, record) in &state.services {
             let service: ServiceName = service.clone();
@@ -465,20 +465,20 @@ impl Sim {
                 continue;
             }
             match record.state {
-                shared::text::ServiceState::Failed => commands.push(Command::Disable { service }),
+                model::rhel6_text::ServiceState::Failed => commands.push(Command::Disable { service }),
                 // It has failed to stop, and may still have an address that now belongs to another service.
-                shared::text::ServiceState::Disabled
+                model::rhel6_text::ServiceState::Disabled
                     if record.owner.is_some() && state.leftovers.contains_key(&service) =>
                 {
                     commands.push(Command::Disable { service });
                 }
-                shared::text::ServiceState::Disabled if record.database.is_some() && self.rng.chance(700) => {
+                model::rhel6_text::ServiceState::Disabled if record.database.is_some() && self.rng.chance(700) => {
                     commands.push(Command::Enable { service, on: None, by_domain: true });
                 }
-                shared::text::ServiceState::Stopped if record.pause.parked => {
+                model::rhel6_text::ServiceState::Stopped if record.pause.parked => {
                     commands.push(Command::Enable { service, on: None, by_domain: true });
                 }
-                shared::text::ServiceState::Started if !record.stopped_parts.is_empty() => {
+                model::rhel6_text::ServiceState::Started if !record.stopped_parts.is_empty() => {
                     commands.push(Command::Convalesce { service });
                 }
                 _ => {}

@@ -2,7 +2,7 @@
 
 use engine::ReplicatedState;
 use engine::law::{LawCheck, LawViolation, Proposal, RULES};
-use shared::conf::model::Conf;
+use model::conf::types::Conf;
 
 fn without<const RULE: usize>(
     state: &ReplicatedState,

@@ -1,44 +1,31 @@
 //! The simulator: runs many engines in one process, deterministically from one seed, to find bugs that reviews miss.
 //!
-//! Modules: `cpg` and `quorum` (a model of corosync), `sim` (clock and task queue), `world` (the effects of agents),
-//! `driver` (the daemon's loop, pure), `targets` (connectivity targets), `faults` and `operator` (faults and requests),
-//! `invariants` and `goal` (checks at every step and at the end), `told` (checks of status output), `rogue` and `laws`
-//! (a faulty member, a law with a rule disabled), `random` (the run of one seed), `scenario` (scenarios and
-//! transcripts), `meter` (CPU time of the engines), `nonsense`, `any_conf` and `pieces` (damaged input),
+//! Modules: `cpg` and `quorum` (a model of corosync), `sim` (clock and task queue), `resources` (the effects of
+//! agents), `driver` (the daemon's loop, pure), `targets` (connectivity targets), `faults` and `operator` (faults and
+//! requests), `invariants` and `goal` (checks at every step and at the end), `status_output` (checks of status output),
+//! `rogue` and `laws` (a faulty member, a law with a rule disabled), `random` (the run of one seed), `scenario`
+//! (scenarios and transcripts), `meter` (CPU time of the engines), `nonsense`, `any_conf` and `pieces` (damaged input),
 //! `watchdogs` (watchdogs and drifting clocks), `databases` (replicated databases with a writer), `replicas`
 //! (promotable agents), `rules` (placement rules), `swarm` (the table of all features and faults), `outcomes` and
 //! `progress` (checks of results and waits), `crossings` (every request in every state).
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod any_conf;
+pub mod checks;
 pub mod conf;
-mod copies;
-pub mod cpg;
 pub mod crossings;
 pub mod databases;
-mod driver;
 mod early_exits;
 pub mod faults;
-pub mod goal;
-mod invariants;
 pub mod laws;
 pub mod meter;
 pub mod nonsense;
-mod operator;
-mod outcomes;
-pub mod params;
 pub mod pieces;
-mod progress;
-pub mod quorum;
 pub mod random;
-mod replicas;
 pub mod rng;
 pub mod rogue;
 pub mod rules;
 pub mod scenario;
 pub mod sim;
 pub mod swarm;
-pub mod targets;
-mod told;
-pub mod watchdogs;
-mod world;
+pub mod world;

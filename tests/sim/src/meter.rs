@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine::{Action, Message};
+use model::ids::NodeId;
 use rustix::time::{ClockId, clock_gettime};
-use shared::ids::NodeId;
 
 /// Processor time of the engines, since the meter was last replaced.
 #[derive(Debug, Clone, Default)]

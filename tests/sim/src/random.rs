@@ -4,16 +4,16 @@
 use std::collections::BTreeSet;
 
 use engine::law;
-use shared::ids::{NodeId, ServiceName};
+use model::ids::{NodeId, ServiceName};
 
 use crate::conf::{STORE, Spec};
 use crate::databases::{Habits, Shortcut};
-use crate::params::Params;
 use crate::rng::Rng;
 use crate::rogue::Rogue;
 use crate::sim::{EPOCH_MS, Sim, Task, Trace};
 use crate::swarm::{self, Restriction, Row, RowEffect};
-use crate::watchdogs::DRIFT_PERMILLE_MAX;
+use crate::world::params::Params;
+use crate::world::watchdogs::DRIFT_PERMILLE_MAX;
 
 /// Simulated time that healing may take: some reboots, fencing rounds and check intervals one after another.
 const HEAL_BOUND_MS: u64 = 400_000;
@@ -146,7 +146,7 @@ fn set_up(seed: u64, rows: &[&Row], options: &Options) -> (Sim, Spec) {
         node.drift_permille = if spec.watchdogs && sim.rng.chance(500) { DRIFT_PERMILLE_MAX } else { 0 };
         // Older members rely on the watchdog of a paused guest.
         node.watchdog.pauses =
-            spec.guests && spec.protocols.iter().all(|it| shared::feature::Feature::GuestFencing.is_in(*it));
+            spec.guests && spec.protocols.iter().all(|it| model::feature::Feature::GuestFencing.is_in(*it));
         if let Some(Defect::LateWatchdogs(late_ms)) = options.defect {
             node.watchdog.late_ms = late_ms;
         }

@@ -4,9 +4,9 @@
 use anyhow::{Context, Result, bail};
 use engine::placement::{RatingContext, RatingLevel, level};
 use engine::{AfterStop, Branch, Decision, DecisionMessage, Message, ReplicatedState, RosterChange, ViewTag};
-use shared::ids::{ConfDigest, NodeId, ServiceName};
-use shared::status::Reason;
-use shared::text::ServiceState;
+use model::ids::{ConfDigest, NodeId, ServiceName};
+use model::rhel6_text::ServiceState;
+use model::status::Reason;
 
 use crate::scenario::parse_node;
 use crate::sim::Sim;

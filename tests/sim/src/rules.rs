@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use engine::{Decision, ReplicatedState};
-use shared::conf::model::{Conf, Service};
-use shared::conf::placement::Dimension;
-use shared::ids::{NodeId, NodeName, ServiceName, Time};
-use shared::placement::is_allowed;
-use shared::status::Command;
-use shared::text::ServiceState;
-use shared::why::Assumption;
+use model::conf::services::placement::Dimension;
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeId, NodeName, ServiceName, Time};
+use model::placement::is_allowed;
+use model::placement::why::Assumption;
+use model::rhel6_text::ServiceState;
+use model::status::Command;
 
+use super::checks::goal;
 use crate::conf::{BASE, STORE, ServiceSpec, Spec};
 use crate::databases::DATABASE;
 use crate::rng::Rng;
@@ -194,7 +195,7 @@ impl RuleChecker<'_> {
             let has_node = self.nodes().any(|node| is_allowed(self.conf, service, node));
             return has_node.then(|| format!("{name} is {}: {}", record.state.name(), record.reason.text()));
         }
-        let is_started = |other| crate::goal::is_up(self.state, other);
+        let is_started = |other| goal::is_up(self.state, other);
         // Other modes of the simulator check these.
         let is_plain = service.needs.is_empty() && service.database.is_none() && record.round.tried.is_empty();
         let is_crowded = |node: NodeId| {
@@ -204,7 +205,7 @@ impl RuleChecker<'_> {
         let gives_way = |other: &&ServiceName| self.conf.precedence(other) > self.conf.precedence(name);
         let could_run = |node: &NodeId| {
             is_allowed(self.conf, service, *node)
-                && (!service.promotes() || crate::goal::keeps_ready(self.state, self.conf, name, *node))
+                && (!service.promotes() || goal::keeps_ready(self.state, self.conf, name, *node))
                 && !is_crowded(*node)
                 && self.unfit(service, *node).or_else(|| self.split(service, *node)).is_none()
                 && self.neighbours(service, *node).iter().all(gives_way)
@@ -330,7 +331,7 @@ mod tests {
         for seed in 0..200 {
             let spec = Spec { rules: Some(seed), ..Spec::draw(&mut Rng::new(seed)) };
             let text = spec.render(false).text;
-            let loaded = shared::conf::load(&text);
+            let loaded = model::conf::load(&text);
             assert!(!loaded.has_errors(), "{text}\n{:?}", loaded.findings);
             all += &text;
         }

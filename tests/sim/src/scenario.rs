@@ -18,16 +18,16 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use engine::{ConfText, DoubtCause, Event, Operation, law};
-use shared::conf::{Document, Edit, apply};
-use shared::ids::{NodeId, NodeName, ResourceName, ServiceName};
-use shared::status::Command;
-use shared::why::Assumption;
+use model::conf::{Document, Edit, apply};
+use model::ids::{NodeId, NodeName, ResourceName, ServiceName};
+use model::placement::why::Assumption;
+use model::status::Command;
 
 use crate::faults::{FaultTarget, NodeFaultKind, TriggerMessage, TriggeredFault};
-use crate::params::Params;
 use crate::random::seconds;
 use crate::rng::Rng;
 use crate::sim::{Behaviour, MessageDelay, Sim, Task, Trace};
+use crate::world::params::Params;
 
 /// `settle` ends after this long without a new transcript line.
 const QUIET_MS: u64 = 30_000;
@@ -150,14 +150,14 @@ impl<'a> Stage<'a> {
 
     fn conf(&self) -> Result<ConfText> {
         // A node starts with any configuration that parses.
-        let loaded = shared::conf::load(&self.text);
+        let loaded = model::conf::load(&self.text);
         ensure!(loaded.conf.is_some(), "the configuration cannot be read: {:?}", loaded.findings);
         Ok(crate::conf::from_text(&self.text))
     }
 
     fn begin(&self) -> Result<Sim> {
         let conf = self.conf()?;
-        let nodes = shared::conf::load_view(&conf.text).map_or(0, |conf| conf.nodes.len());
+        let nodes = model::conf::load_view(&conf.text).map_or(0, |conf| conf.nodes.len());
         let params = Params::calm(nodes == 2);
         let mut sim = Sim::new(params, Rng::calm(), law::check, u32::try_from(nodes)?, &conf);
         sim.databases.has_device = nodes == 2 && self.text.contains("<qdevice") && self.text.contains("<database");

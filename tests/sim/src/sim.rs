@@ -7,20 +7,20 @@ use std::sync::Arc;
 
 use engine::law::LawCheck;
 use engine::{ConfText, Engine, Event, FenceId, Incarnation, Intents, Message, MethodAttempt, Operation, RunId};
-use shared::conf::model::{Conf, Service};
-use shared::ids::{BootId, ConfDigest, ConfVersion, NodeId, RequestId, ResourceName, ServiceName, Time};
-use shared::status::Command;
+use model::conf::types::{Conf, Service};
+use model::ids::{BootId, ConfDigest, ConfVersion, NodeId, RequestId, ResourceName, ServiceName, Time};
+use model::status::Command;
 
-use crate::cpg::{Cpg, CpgEvent, Position, RingId};
 use crate::databases::Databases;
 use crate::meter::Meter;
-use crate::params::Params;
-use crate::quorum::is_quorate;
 use crate::rng::Rng;
 use crate::rogue::Rogue;
 use crate::swarm::FeatureDetector;
-use crate::targets::{TargetMoves, View};
-use crate::watchdogs::Watchdog;
+use crate::world::cpg::{Cpg, CpgEvent, Position, RingId};
+use crate::world::params::Params;
+use crate::world::quorum::is_quorate;
+use crate::world::targets::{TargetMoves, View};
+use crate::world::watchdogs::Watchdog;
 
 /// The start time of every simulation.
 pub const EPOCH_MS: u64 = 1_000_000_000;
@@ -200,7 +200,7 @@ pub struct AgentRun {
     pub resource: ResourceName,
     pub operation: Operation,
     /// The other node of a migration.
-    pub peer: Option<shared::ids::NodeName>,
+    pub peer: Option<model::ids::NodeName>,
     /// `None`: its daemon is gone.
     pub asked_by: Option<(u32, RunId)>,
     pub takes_effect: bool,
@@ -584,7 +584,7 @@ impl Sim {
         if let Some(conf) = self.confs.get(&text.digest) {
             return Some(Arc::clone(conf));
         }
-        let conf = Arc::new(shared::conf::load_view(&text.text)?);
+        let conf = Arc::new(model::conf::load_view(&text.text)?);
         self.confs.insert(text.digest.clone(), Arc::clone(&conf));
         Some(conf)
     }

@@ -8,15 +8,15 @@ use std::collections::BTreeSet;
 
 use engine::database::Role;
 use engine::{Action, Decision, Message, Operation, Run};
-use shared::conf::replicated::{copy_name, is_part};
-use shared::ids::NodeId;
-use shared::status::Reason;
+use model::conf::services::replicated::{copy_name, is_part};
+use model::ids::NodeId;
+use model::status::Reason;
 
 use crate::conf::{BASE, STORE, Spec};
 use crate::faults::{NodeFaultKind, TriggeredFault};
-use crate::params::Range;
 use crate::rng::Rng;
 use crate::sim::Sim;
+use crate::world::params::Range;
 
 /// Whether an action of a node's engine shows that a feature is in use.
 pub(crate) type FeatureDetector = fn(&Sim, NodeId, &Action) -> bool;

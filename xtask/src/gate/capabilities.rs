@@ -12,8 +12,8 @@ const DOCUMENT: &str = "docs/reference/tested.md";
 const HEADING: &str = "| capability | NAME | tested on | not tested |\n|---|---|---|---|\n";
 
 /// The beginnings of the paths of the product's files.
-const PRODUCT: [&str; 10] =
-    ["Cargo.", "engine/", "luci/", "migrations/", "packaging/", "pam/", "ricci/", "shared/", "static/", "templates/"];
+const PRODUCT: [&str; 9] =
+    ["Cargo.", "engine/", "luci/", "migrations/", "packaging/", "ricci/", "shared/", "static/", "templates/"];
 
 /// The file explains its keys.
 #[derive(Deserialize, Default)]
@@ -102,7 +102,7 @@ impl Table {
 fn needs_no_hosts(file: &str) -> bool {
     let is_text = file.starts_with("docs/") || file.starts_with("locales/") || file.ends_with(".md");
     let is_for_hosts = file.starts_with("tests/lab/") || file.starts_with("tests/browser/");
-    is_text || !is_for_hosts && ["/tests/", "/tests.rs", "/fuzz/"].iter().any(|part| format!("/{file}").contains(part))
+    is_text || !is_for_hosts && ["/tests/", "/tests.rs"].iter().any(|part| format!("/{file}").contains(part))
 }
 
 /// `tests/lab/tests/hosts/split.rs` has the tests `lab/hosts/split`.
@@ -161,20 +161,20 @@ mod tests {
         let table: Table = toml::from_str(include_str!("../../../tests/capabilities.toml")).unwrap();
         for (file, expected) in [
             ("ricci/rgmanager/src/databases/mariadb/standby.rs", "mariadb"),
-            ("ricci/rgmanager/src/databases/keeper.rs", "failover postgresql mariadb redis"),
-            ("ricci/src/agent/take_over/record.rs", "take-over"),
-            ("ricci/src/agent/witness/mod.rs", "witness"),
+            ("ricci/rgmanager/src/databases/worker.rs", "failover postgresql mariadb redis"),
+            ("ricci/src/take_over/record.rs", "take-over"),
+            ("ricci/src/cluster/witness/mod.rs", "witness"),
             ("packaging/witness/cluster-witness", "witness"),
-            ("ricci/src/agent/storage/lvm.rs", "storage"),
-            ("ricci/src/agent/storage/drbd.rs", "storage drbd"),
-            ("shared/procedures/src/hand_back.rs", "take-over"),
-            ("shared/procedures/src/template/review.rs", "templates"),
+            ("ricci/src/storage/lvm.rs", "storage"),
+            ("ricci/src/storage/drbd.rs", "storage drbd"),
+            ("shared/procedures/src/take_over/hand_back.rs", "take-over"),
+            ("shared/procedures/src/templates/review.rs", "templates"),
             ("shared/pinning/src/lib.rs", "commands console"),
             ("Cargo.lock", "failover console"),
             ("engine/src/law.rs", "failover"),
             ("tests/lab/tests/hosts/redis.rs", "redis"),
             ("docs/operating/mariadb.md", ""),
-            ("luci/tests/it/witness.rs", ""),
+            ("luci/tests/it/clusters/witness.rs", ""),
             ("tests/scenarios/databases/database-switchover.txt", ""),
         ] {
             let keys: Vec<&str> = table.touched_by(file).iter().map(|one| &*one.key).collect();
@@ -186,7 +186,7 @@ mod tests {
     fn product_file_without_a_capability_is_reported() {
         let capability = Capability { foundation: vec!["engine/".into()], ..Capability::default() };
         let table = Table { capabilities: vec![capability], ..Table::default() };
-        let files = ["shared/new/src/lib.rs", "engine/src/law.rs", "shared/tests/it/new.rs", "LICENSE"];
+        let files = ["shared/new/src/lib.rs", "engine/src/law.rs", "shared/model/tests/it/new.rs", "LICENSE"];
         assert_eq!(files.map(|file| table.overlooks(file)), [true, false, false, false]);
     }
 

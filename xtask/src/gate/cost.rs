@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::HostTest;
 use super::capabilities::Table;
 use super::history::Record;
-use crate::image::Suite;
-use crate::releases;
+use crate::hosts::earlier_releases;
+use crate::hosts::image::Suite;
 
 /// The expected minutes of a test, unless the table of capabilities gives more.
 const USUAL: u64 = 2;
@@ -57,8 +57,8 @@ impl HostTest {
             (self.is_emulated && with_docker, SharedSetup::DockerDisks),
             (self.is_emulated && with_pacemaker, SharedSetup::PacemakerDisks),
         ];
-        let releases =
-            releases::needed_by(&self.name).map(|it| (self.is_in(&table.with_releases), SharedSetup::Release(it)));
+        let releases = earlier_releases::needed_by(&self.name)
+            .map(|it| (self.is_in(&table.with_releases), SharedSetup::Release(it)));
         needs.into_iter().chain(releases).filter_map(|(is_needed, need)| is_needed.then_some(need)).collect()
     }
 

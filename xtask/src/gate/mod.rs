@@ -24,11 +24,11 @@ use self::history::{History, Record};
 use self::order::Reason;
 use self::passes::PassLog;
 use self::schedule::{Deadline, Schedule};
-use crate::image::Suite;
-use crate::programs::Program;
-use crate::scratch::Scratch;
-use crate::selection::Hosts;
-use crate::tally::Counts;
+use crate::hosts::image::Suite;
+use crate::testing::programs::Program;
+use crate::testing::scratch::Scratch;
+use crate::testing::selection::Hosts;
+use crate::testing::tally::Counts;
 
 /// Ends the ID of a test on that release.
 const DEBIAN_13: &str = " (Debian 13)";

@@ -6,7 +6,7 @@ use std::fmt;
 use super::HostTest;
 use super::capabilities::{Capability, Table};
 use super::history::History;
-use crate::image::{self, Suite};
+use crate::hosts::image::{self, Suite};
 
 /// After the tests of the newest change, one in so many places belongs to the test that has waited longest.
 const TURN_EVERY: usize = 8;

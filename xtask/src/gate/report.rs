@@ -9,8 +9,8 @@ use super::HostTest;
 use super::capabilities::Table;
 use super::history::{Checkout, Record};
 use super::passes::PassLog;
-use crate::image::Suite;
-use crate::programs::{self, Compiler, HostTestScope, Targets};
+use crate::hosts::image::Suite;
+use crate::testing::programs::{self, Compiler, HostTestScope, Targets};
 use crate::{packages, run};
 
 fn folder() -> PathBuf {

@@ -14,11 +14,12 @@ use super::cost::SharedSetup;
 use super::history::Record;
 use super::order::Reason;
 use super::{Gate, HostTest};
-use crate::image;
+use crate::hosts::{earlier_releases, image, kernel};
 use crate::not_begun::NOT_BEGUN;
-use crate::scratch::Scratch;
-use crate::tally::Counts;
-use crate::{kernel, load, releases, run};
+use crate::run;
+use crate::testing::load;
+use crate::testing::scratch::Scratch;
+use crate::testing::tally::Counts;
 
 /// The last of so many parts of the gate's time is for failed tests and the first stories of changed capabilities. It
 /// also absorbs other tests that take longer than expected.
@@ -155,7 +156,7 @@ impl<'a> Schedule<'a> {
 
     fn missing(&self, test: &HostTest) -> Vec<SharedSetup> {
         let is_ready = |need: &SharedSetup| match *need {
-            SharedSetup::Release(commit) => releases::is_built(commit),
+            SharedSetup::Release(commit) => earlier_releases::is_built(commit),
             SharedSetup::System(suite) if suite == self.gate.suite => true,
             _ => self.prepared.contains_key(need),
         };
@@ -181,7 +182,7 @@ impl<'a> Schedule<'a> {
             SharedSetup::PacemakerDisks => {
                 kernel::make_disks(&image::install_with_rivals(suite, archives)?).map(|()| None)?
             }
-            SharedSetup::Release(commit) => releases::build_release(commit).map(|()| None)?,
+            SharedSetup::Release(commit) => earlier_releases::build_release(commit).map(|()| None)?,
         };
         // Otherwise hosts read their programs while the machine is still writing.
         rustix::fs::sync();

@@ -11,8 +11,9 @@ use anyhow::{Context, Result};
 
 use super::key::{self, Key};
 use super::repositories::NAME;
-use crate::build::VERSION;
-use crate::{licences, python, run};
+use crate::checks::licences;
+use crate::packaging::build::VERSION;
+use crate::{python, run};
 
 const TOOLS: [&str; 3] = ["sphinx==9.0.4", "myst-parser==5.2.1", "furo==2025.12.19"];
 

@@ -13,8 +13,10 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum};
 
 use self::key::Key;
-use crate::build::{ARCHITECTURES, Build, Compression, Profile, Revision};
-use crate::{deb, packages, releases, rpm, run};
+use crate::hosts::earlier_releases;
+use crate::packaging::build::{ARCHITECTURES, Build, Compression, Profile, Revision};
+use crate::packaging::{deb, rpm};
+use crate::{packages, run};
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -133,13 +135,13 @@ pub(crate) fn everything(options: &Options, started_in: &Path) -> Result<()> {
 }
 
 fn check_tests() -> Result<()> {
-    let tests = crate::gate::report::untested_since(releases::PREVIOUS)?;
+    let tests = crate::gate::report::untested_since(earlier_releases::PREVIOUS)?;
     ensure!(
         tests.is_empty(),
         "{}\nThese {} tests on hosts have no pass since release {}. Run `cargo xtask long-run`, or add --untested.",
         tests.join("\n"),
         tests.len(),
-        releases::PREVIOUS
+        earlier_releases::PREVIOUS
     );
     Ok(())
 }

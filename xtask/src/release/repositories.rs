@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use super::key::{self, Key};
-use crate::build::ARCHITECTURES;
+use crate::packaging::build::ARCHITECTURES;
 use crate::run;
 
 /// The name of the repository on a machine.

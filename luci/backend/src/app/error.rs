@@ -1,12 +1,12 @@
 //! Why an operation failed.
 
-use procedures::entries::FieldError;
-use shared::conf::finding::{Finding, Severity};
-use shared::sentence;
-use shared::sentence::Text;
+use model::conf::finding::{Finding, Severity};
+use model::sentence;
+use model::sentence::Text;
+use procedures::runner::entries::FieldError;
 
 use crate::repo::RepoError;
-use crate::repo::users::Role;
+use crate::repo::accounts::users::Role;
 use crate::ricci_client::RicciError;
 
 /// Why an operation failed.
@@ -16,7 +16,7 @@ pub enum AppError {
     NotAllowed { needs: Role },
     /// An operator who is limited to these tags would affect a service without them.
     #[error("{}", self.text())]
-    NotTagged { service: shared::ids::ServiceName, tags: String },
+    NotTagged { service: model::ids::ServiceName, tags: String },
     /// A token with fewer rights than its owner would change the owner's account.
     #[error("permission denied: this token is limited; use a token without limits, or log in")]
     LimitedToken,

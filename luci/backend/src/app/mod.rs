@@ -2,68 +2,23 @@
 //! already checked the user's role. Called by `http` and `tasks`; calls `repo`, `ricci_client` and `watcher`.
 //! Independent of HTML and HTTP.
 
-pub mod access;
-pub mod agents;
-pub mod applications;
-pub mod availability;
-pub mod balancers;
-pub mod bundle;
-pub mod checks;
-pub mod client_checks;
+pub mod accounts;
 pub mod clusters;
-pub mod conf;
-mod conf_cache;
-mod database_backups;
-pub mod databases;
-mod destroy;
-pub mod detach;
-pub mod diagnosis;
-pub mod drafts;
-pub mod drills;
-mod enrolment;
+pub mod configuration;
 mod error;
-pub mod factors;
-mod fence_hardware;
-pub mod fence_key;
-pub mod fence_tests;
+pub mod fencing;
 pub mod health;
-pub mod import;
-pub mod incidents;
-pub(crate) mod journal;
-pub mod known_storage;
-pub mod login;
-pub mod logs;
-pub mod maintenance;
-mod managers;
+pub mod history;
 pub mod memory;
-mod network_work;
 pub mod nodes;
-pub mod notifications;
-mod operators;
-pub mod predictions;
-pub mod reach;
-mod renames;
-pub mod requests;
 pub mod resources;
-pub mod secrets;
-mod service_files;
 pub mod services;
-mod sessions;
-pub mod setup;
 pub mod storage;
-pub mod survival;
-pub mod tags;
-pub mod take_over;
-pub mod task_inputs;
 pub mod tasks;
-pub mod templates;
-pub mod users;
-pub mod witness;
-mod work;
 
 use std::sync::Arc;
 
-use shared::sentence::Text;
+use model::sentence::Text;
 
 use self::memory::events::RecentEvents;
 use self::memory::factors::Pending;
@@ -74,17 +29,17 @@ use self::memory::survival::SurvivalCache;
 use self::memory::tasks::{RunQueue, Secrets};
 use crate::ids::ClusterId;
 use crate::proxies::Proxies;
-use crate::repo::audit::NewAudit;
 use crate::repo::clusters::Cluster;
-use crate::repo::retention::{KEEP_AUDIT_DAYS, KEEP_DAYS};
+use crate::repo::history::audit::NewAudit;
+use crate::repo::history::retention::{KEEP_AUDIT_DAYS, KEEP_DAYS};
 use crate::repo::{Repo, RepoError};
 use crate::ricci_client::RicciClients;
 use crate::spawn::Background;
 use crate::watcher::Watchers;
 
-pub use access::Principal;
+pub use accounts::access::Principal;
 pub use error::{AppError, errors_of};
-pub use procedures::entries::FieldError;
+pub use procedures::runner::entries::FieldError;
 
 /// The application state; cheap to clone.
 #[derive(Clone)]
@@ -124,7 +79,7 @@ pub struct App {
     /// Allows one support bundle at a time, because it is held in memory.
     pub(crate) bundling: Arc<tokio::sync::Mutex<()>>,
     pub(crate) conf_lock: Arc<ConfLocks>,
-    pub(crate) conf_cache: Arc<conf_cache::ConfCache>,
+    pub(crate) conf_cache: Arc<configuration::conf_cache::ConfCache>,
     pub(crate) survival_cache: Arc<SurvivalCache>,
     pub(crate) known_storage: Arc<KnownStorage>,
     /// Key for the hashes that identify repeated requests.

@@ -3,18 +3,18 @@
 
 use std::collections::BTreeSet;
 
-use management::judgement::health::is_down;
+use management::health::is_down;
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::sentence::Text;
+use model::status::{self, ClientCheckState, ClusterStatus, ServiceStatus};
 use serde::{Deserialize, Serialize};
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::{self, ClientCheckState, ClusterStatus, ServiceStatus};
-use shared::text::ServiceState;
 
 use super::scan::{Scan, ServiceOutage};
 use super::{Phase, Span};
 use crate::clock::ms;
-use crate::repo::event_kinds::{CLIENTS_SERVED, CLIENTS_UNCHECKED, CLIENTS_UNSERVED};
-use crate::repo::events::{Event, EventData};
+use crate::repo::history::event_kinds::{CLIENTS_SERVED, CLIENTS_UNCHECKED, CLIENTS_UNSERVED};
+use crate::repo::history::events::{Event, EventData};
 
 /// A time in which the client checks of a service got no good answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,14 +1,14 @@
 //! The events of node failures that luci has missed, because it reached no member meanwhile. The only paired node, for
 //! example, reports nothing about its own failure. The status still has the fencing, and the services that started then.
 
-use shared::ids::{NodeName, Time};
-use shared::sentence;
-use shared::sentence::{Sentence, Text};
-use shared::status::{
+use model::ids::{NodeName, Time};
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::sentence::{Sentence, Text};
+use model::status::{
     ClusterStatus, Fact, FactKind, FactSeverity, FenceConfirmationKind, FenceOutcome, Membership, Reason,
     ServiceStatus, Subject,
 };
-use shared::text::ServiceState;
 
 /// The time from the last status before a break of the stream, until a quorate member reports again.
 #[derive(Debug)]

@@ -12,13 +12,13 @@ mod scan;
 
 use std::collections::BTreeSet;
 
+use model::sentence;
+use model::sentence::Text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::sentence;
-use shared::sentence::Text;
 
-use crate::repo::events::Event;
-pub use crate::repo::events::Timing;
+use crate::repo::history::events::Event;
+pub use crate::repo::history::events::Timing;
 pub use clients::has_no_failing_checks;
 pub use missed::StreamGap;
 pub use progress::{BATCH, Progress, ScanResult};
@@ -214,7 +214,7 @@ impl Outage {
 pub fn incidents(
     newest_first: &[Event],
     timing: Timing,
-    live: Option<&shared::status::ClusterStatus>,
+    live: Option<&model::status::ClusterStatus>,
     now: i64,
 ) -> Vec<Incident> {
     let mut scan = scan::Scan::default();

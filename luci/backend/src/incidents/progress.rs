@@ -4,12 +4,12 @@
 //! again at each pass until the cluster is quiet. Then the incidents that are over become final, and neither their
 //! events nor any configuration is read for them again.
 
+use model::status::ClusterStatus;
 use serde::{Deserialize, Serialize};
-use shared::status::ClusterStatus;
 
 use super::Incident;
 use super::scan::Scan;
-use crate::repo::events::Event;
+use crate::repo::history::events::Event;
 
 /// Events that are read at once. If there are as many, the cluster is never quiet, or its history is being converted.
 pub const BATCH: usize = 2_000;

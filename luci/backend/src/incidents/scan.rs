@@ -3,18 +3,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::detection::fast_detection::{Detection, Evidence};
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::sentence::{Sentence, Text, Value};
+use model::status::{ClusterStatus, Membership, Reason};
 use serde::{Deserialize, Serialize};
-use shared::fast_detection::{Detection, Evidence};
-use shared::sentence;
-use shared::sentence::{Sentence, Text, Value};
-use shared::status::{ClusterStatus, Membership, Reason};
-use shared::text::ServiceState;
 
 use super::clients::{Gap, MeasuredOutage};
 use super::{DetectionMethod, Phase, RELAPSE_MS};
 use crate::clock::ms;
-use crate::repo::event_kinds;
-use crate::repo::events::Event;
+use crate::repo::history::event_kinds;
+use crate::repo::history::events::Event;
 
 /// rgmanager has this time to return before its node is fenced, while corosync still runs there.
 const GRACE_MS: i64 = 10_000;

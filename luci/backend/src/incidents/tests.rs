@@ -1,11 +1,11 @@
 //! Events in, incidents out.
 
+use model::status::ClusterStatus;
 use serde_json::{Value, json};
-use shared::status::ClusterStatus;
 
 use super::progress::QUIET_MS;
 use super::*;
-use crate::repo::events::EventData;
+use crate::repo::history::events::EventData;
 
 const TIMING: Timing = Timing { detection_ms: 3_000, fence_delay_ms: 0 };
 
@@ -86,7 +86,7 @@ fn outage_begins_with_the_last_sign_of_life_and_its_parts_add_up() {
 
 #[test]
 fn loss_says_how_it_was_detected_and_fenced_and_begins_with_the_failure() {
-    use shared::fast_detection::{Detection, Evidence};
+    use model::detection::fast_detection::{Detection, Evidence};
     let course = |evidence: Option<Evidence>, decided_at: i64| {
         let mut events = events(&format!(
             "1600 service:web service-started Service service:web is now running on n1

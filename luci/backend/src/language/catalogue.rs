@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::LazyLock;
 
+use model::sentence::{Sentence, Value, fill};
 use rust_embed::RustEmbed;
-use shared::sentence::{Sentence, Value, fill};
 
 use super::Language;
-use super::finished::{self, TextOrigin};
+use super::plain_texts::{self, TextOrigin};
 
 #[derive(RustEmbed)]
 #[folder = "../../locales"]
@@ -118,7 +118,7 @@ impl Catalogue {
         fill(&text, |place| match sentence.args.get(place.trim_start_matches(['~', '^']))? {
             Value::Sentence(part) => Some(spaced(&text, place, &self.tell(part, language)?)),
             Value::Text(text) if place.starts_with('~') => {
-                let known = |source| finished::translate(text, source, language);
+                let known = |source| plain_texts::translate(text, source, language);
                 known(TextOrigin::Console).or_else(|| known(TextOrigin::Nodes)).or_else(|| Some(text.clone()))
             }
             Value::Text(name) => Some(name.clone()),
@@ -128,7 +128,7 @@ impl Catalogue {
 
 #[cfg(test)]
 mod tests {
-    use shared::sentence;
+    use model::sentence;
 
     use super::*;
 

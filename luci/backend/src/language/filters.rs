@@ -4,7 +4,7 @@
 use std::fmt::Display;
 
 use askama::{Result, Values};
-use shared::sentence::Text;
+use model::sentence::Text;
 
 use super::{AuditText, Html, Translatable, plain_told, spoken};
 

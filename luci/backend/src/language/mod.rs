@@ -3,25 +3,25 @@
 //! Everything else is in English: the API, the log and stored texts.
 //!
 //! Templates use the filter `t` for their own texts and `translate` for all others. Texts with values are data
-//! (`shared::sentence`). `finished` recognises the English texts that earlier releases stored or send.
+//! (`model::sentence`). `plain_texts` recognises the English texts that earlier releases stored or send.
 
 mod catalogue;
 pub mod filters;
-mod finished;
 mod html;
 mod pattern;
+mod plain_texts;
 mod wording;
 
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::sync::LazyLock;
 
+use model::sentence::Text;
 use serde::{Deserialize, Serialize};
-use shared::sentence::Text;
 
 pub use catalogue::{Catalogue, Entry, catalogue};
-use finished::TextOrigin;
 pub use html::Html;
+use plain_texts::TextOrigin;
 pub use wording::without_lines;
 
 macro_rules! languages {
@@ -144,7 +144,7 @@ pub trait Translatable {
 
 impl Translatable for str {
     fn translated(&self, language: Language) -> Option<String> {
-        finished::translate(self, TextOrigin::Console, language)
+        plain_texts::translate(self, TextOrigin::Console, language)
     }
 
     fn english(&self) -> &str {
@@ -179,7 +179,9 @@ impl Translatable for Text {
             Some(sentence) if language != Language::English || reworded.is_some() => {
                 catalogue().tell(sentence, language)
             }
-            _ => self.as_str().translated(language).or_else(|| finished::translate(self, TextOrigin::Nodes, language)),
+            _ => {
+                self.as_str().translated(language).or_else(|| plain_texts::translate(self, TextOrigin::Nodes, language))
+            }
         }
     }
 
@@ -196,7 +198,7 @@ impl Translatable for AuditText<'_> {
     fn translated(&self, language: Language) -> Option<String> {
         match self.0.sentence() {
             Some(_) => self.0.translated(language),
-            None => finished::translate(self.0, TextOrigin::Audit, language),
+            None => plain_texts::translate(self.0, TextOrigin::Audit, language),
         }
     }
 
@@ -209,7 +211,7 @@ impl Translatable for AuditText<'_> {
 pub fn message(text: &Text, language: Language) -> String {
     let translated = match text.sentence() {
         Some(_) => text.translated(language).or_else(|| Some(text.to_string())),
-        None => finished::message(text, language),
+        None => plain_texts::message(text, language),
     };
     translated.map_or_else(|| text.to_string(), |text| wording::reworded(&text).into_owned())
 }

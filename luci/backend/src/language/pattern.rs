@@ -1,4 +1,4 @@
-//! Matches a finished English text against a text with placeholders, to find its values. Only `finished` uses it.
+//! Matches a finished English text against a text with placeholders, to find its values. Only `plain_texts` uses it.
 
 /// A text with placeholders.
 #[derive(Debug)]

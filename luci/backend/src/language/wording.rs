@@ -4,8 +4,8 @@
 use std::borrow::Cow;
 use std::net::SocketAddr;
 
-use shared::sentence;
-use shared::sentence::{Sentence, Text, Value};
+use model::sentence;
+use model::sentence::{Sentence, Text, Value};
 
 /// A finished text in the console's words.
 pub(super) fn reworded(text: &str) -> Cow<'_, str> {
@@ -148,8 +148,8 @@ pub fn without_lines(text: &Text) -> Text {
 
 #[cfg(test)]
 mod tests {
-    use shared::ids::Time;
-    use shared::status::Failure;
+    use model::ids::Time;
+    use model::status::Failure;
 
     use super::*;
     use crate::language::plain_told;
@@ -223,7 +223,7 @@ mod tests {
             <fencedevices><fencedevice name='a' agent='fence_apc'/><fencedevice name='a' agent='fence_apc'/></fencedevices>
             <rm><service name='one'><ip address='10.0.0.1'/><script name='s' file='/a'/></service>
             <service name='two'><script name='s' file='/a'/><ip ref='10.0.0.1'/></service></rm></cluster>";
-        let findings = shared::conf::load(conf).findings;
+        let findings = model::conf::load(conf).findings;
         let citing: Vec<&Text> = findings.iter().map(|it| &it.text).filter(|text| text.contains("line ")).collect();
         assert!(citing.len() >= 4, "{findings:#?}");
         for text in citing {

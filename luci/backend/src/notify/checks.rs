@@ -1,9 +1,9 @@
 //! Notifications about the findings of cluster checks.
 
-use management::judgement::checks::Finding;
+use management::health::checks::Finding;
 
 use super::ClusterLink;
-use crate::repo::notifications::{NewNotice, NoticeKind, Severity};
+use crate::repo::history::notifications::{NewNotice, NoticeKind, Severity};
 use crate::url::part;
 
 impl ClusterLink<'_> {

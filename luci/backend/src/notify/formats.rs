@@ -6,7 +6,7 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde_json::{Value, json};
 use sha2::Sha256;
 
-use crate::repo::notifications::{Format, Notice};
+use crate::repo::history::notifications::{Format, Notice};
 
 /// Limits of the text in bytes. Discord counts characters, so its limit is on the safe side.
 const DISCORD_MAX: usize = 2000;
@@ -103,7 +103,7 @@ pub(super) fn is_confirmed(format: Format, reply: &str) -> bool {
 pub(super) mod tests {
     use super::*;
     use crate::ids::{ChannelId, NoticeId};
-    use crate::repo::notifications::{NoticeKind, Severity};
+    use crate::repo::history::notifications::{NoticeKind, Severity};
 
     pub(crate) fn notice(text: &str) -> Notice {
         Notice {

@@ -1,14 +1,14 @@
 //! The message about an incident: which services were down, the cause, where they run now, and what to do.
 
-use management::judgement::health::Problem;
-use shared::ids::ServiceName;
-use shared::status::ClusterStatus;
-use shared::text::ServiceState;
+use management::health::Problem;
+use model::ids::ServiceName;
+use model::rhel6_text::ServiceState;
+use model::status::ClusterStatus;
 
 use super::ClusterLink;
 use crate::clock::{self, seconds};
 use crate::incidents::{Incident, Outage, Phase};
-use crate::repo::notifications::{NewNotice, NoticeKind, Severity};
+use crate::repo::history::notifications::{NewNotice, NoticeKind, Severity};
 use crate::url::part;
 
 /// Length of the names in a subject. The text of the message has all of them.
@@ -131,13 +131,13 @@ fn outage_line(outage: &Outage, status: &ClusterStatus, now: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use management::judgement::health::{Observation, Records, health};
+    use management::health::{Observation, Records, health};
+    use model::ids::Time;
     use serde_json::json;
-    use shared::ids::Time;
 
     use super::*;
     use crate::incidents::{Timing, incidents};
-    use crate::repo::events::{Event, event};
+    use crate::repo::history::events::{Event, event};
 
     fn message(events: &[Event], records: &Records) -> NewNotice {
         let service = |name: &str| {

@@ -10,7 +10,7 @@ use lettre::transport::smtp::extension::ClientId;
 use lettre::{AsyncSmtpTransport, AsyncTransport as _, Message, Tokio1Executor};
 
 use crate::machine;
-use crate::repo::notifications::{Mail, Notice, Security};
+use crate::repo::history::notifications::{Mail, Notice, Security};
 
 /// Replies about the server or the login. They would be the same for the next recipient, and repeated logins with a
 /// wrong password can lock the account.
@@ -23,9 +23,9 @@ pub(super) async fn send(
     delivered: &mut Vec<String>,
     limit: Duration,
 ) -> Result<(), String> {
-    let invalid = |error: AnyError| format!("invalid message: {}", shared::chain(&*error));
+    let invalid = |error: AnyError| format!("invalid message: {}", model::chain(&*error));
     let message = message(mail, notice).map_err(invalid)?.formatted();
-    let failed = |error: lettre::transport::smtp::Error| format!("{}: {}", mail.server, shared::chain(&error));
+    let failed = |error: lettre::transport::smtp::Error| format!("{}: {}", mail.server, model::chain(&error));
     let transport = transport(mail).map_err(failed)?;
     let mut errors = Vec::new();
     for to in &mail.to {
@@ -40,7 +40,7 @@ pub(super) async fn send(
                 continue;
             }
             Ok(Err(error)) if error.status().is_some_and(|code| !NOT_ABOUT_RECIPIENT.contains(&code.into())) => {
-                errors.push(format!("{to}: {}", shared::chain(&error)));
+                errors.push(format!("{to}: {}", model::chain(&error)));
                 continue;
             }
             Ok(Err(error)) => failed(error),

@@ -10,10 +10,10 @@ mod webhook;
 
 use std::time::Duration;
 
-use management::judgement::health::Problem;
+use management::health::Problem;
 
 use crate::remedies::destination;
-use crate::repo::notifications::{Notice, Target};
+use crate::repo::history::notifications::{Notice, Target};
 
 pub use incident::severity;
 pub use problems::{of_failing_channel, severity_of};

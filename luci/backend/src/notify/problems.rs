@@ -1,9 +1,9 @@
 //! Messages about the problems of a cluster, and about a channel that fails.
 
-use management::judgement::health::{self, Problem};
+use management::health::{self, Problem};
 
 use super::ClusterLink;
-use crate::repo::notifications::{NewNotice, NoticeKind, Severity};
+use crate::repo::history::notifications::{NewNotice, NoticeKind, Severity};
 use crate::url::part;
 
 /// The severity of a message about this problem.

@@ -6,7 +6,7 @@ use reqwest::{Client, Method, Proxy, Response, Url};
 use serde_json::Value;
 
 use super::{TIMEOUT, formats};
-use crate::repo::notifications::{Format, Notice, Webhook};
+use crate::repo::history::notifications::{Format, Notice, Webhook};
 use crate::{clock, tls};
 
 /// Maximum length of the response excerpt shown as the reason.
@@ -33,7 +33,7 @@ pub(crate) async fn call_heartbeat(webhook: &Webhook) -> Result<(), String> {
 }
 
 async fn call(webhook: &Webhook, method: Method, url: &str, body: Option<Value>) -> Result<(), String> {
-    let client = client(webhook).map_err(|error| shared::chain(&*error))?;
+    let client = client(webhook).map_err(|error| model::chain(&*error))?;
     let mut url = Url::parse(url).map_err(|error| error.to_string())?;
     for (name, value) in formats::query(webhook.format, &webhook.secret, clock::now_ms()) {
         url.query_pairs_mut().append_pair(name, &value);

@@ -1,7 +1,7 @@
 //! Clusters and their last known state.
 
-use shared::ids::NodeName;
-use shared::status::ClusterStatus;
+use model::ids::NodeName;
+use model::status::ClusterStatus;
 
 use super::{Repo, Result, from_json, to_json};
 use crate::clock;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{Repo, Result};
 use crate::ids::ClusterId;
 
-pub use procedures::fence_test::{ProofVerdict, Rung, RungVerdict};
+pub use procedures::fence_tests::{ProofVerdict, Rung, RungVerdict};
 
 /// One check, run from one node: a stored `fence_test::Check`.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow, Deserialize)]

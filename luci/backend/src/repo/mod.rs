@@ -1,38 +1,22 @@
 //! luci's database: SQLite or PostgreSQL, created and migrated at startup. Called by `app`, `tasks` and `watcher`.
 //! Contains SQL and row types, but no business logic.
 
-pub mod access;
-pub mod agents;
-pub mod audit;
-pub mod audit_files;
-pub mod availability;
+pub mod accounts;
 mod batches;
-pub mod checks;
+mod ccs_tasks;
 pub mod clusters;
-mod commands;
+pub mod configuration;
 mod copy;
 mod db;
-pub mod drafts;
-pub mod drills;
-pub mod event_kinds;
-pub mod events;
-pub mod factors;
 pub mod fence_tests;
-pub mod incidents;
+pub mod health;
+pub mod history;
+pub mod idempotency;
 pub mod nodes;
-pub mod notifications;
-pub mod once;
-pub mod problems;
-mod renames;
 pub mod requests;
-pub mod retention;
 mod sentences;
-pub mod sessions;
 pub mod tags;
 pub mod tasks;
-pub mod usage;
-pub mod users;
-pub mod versions;
 
 use std::path::Path;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use management::wire::api::NodeReport;
-use shared::ids::NodeName;
+use model::ids::NodeName;
 
 use super::{Repo, Result, from_json, to_json};
 use crate::ids::{ClusterId, NodeRow};

@@ -1,8 +1,8 @@
 //! Operator requests: stored before they are sent, and updated with their results.
 
-use shared::ids::{NodeName, RequestId, ServiceName};
-use shared::sentence::Text;
-use shared::status::Command;
+use model::ids::{NodeName, RequestId, ServiceName};
+use model::sentence::Text;
+use model::status::Command;
 
 use super::{Repo, Result, from_json, sentences, to_json};
 use crate::ids::ClusterId;

@@ -1,6 +1,6 @@
 //! Texts in the database: the English text in one column, and its sentence as JSON in another.
 
-use shared::sentence::Text;
+use model::sentence::Text;
 
 /// The column for the sentence of a text; empty if it has none.
 pub(super) fn column(text: &Text) -> String {

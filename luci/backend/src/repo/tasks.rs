@@ -1,10 +1,11 @@
 //! Tasks that outlive a request: their input and the progress on each node.
 
+use model::sentence::Text;
+use procedures::clusters::join;
 use serde::Serialize;
-use shared::sentence::Text;
 
+use super::configuration::versions::StoredConf;
 use super::nodes::Node;
-use super::versions::StoredConf;
 use super::{Repo, Result, sentences};
 use crate::clock;
 use crate::ids::{ClusterId, NodeRow};
@@ -18,7 +19,7 @@ pub struct Task {
     #[sqlx(try_from = "String")]
     pub kind: TaskKind,
     pub cluster_id: Option<ClusterId>,
-    /// JSON of `app::task_inputs::Input`.
+    /// JSON of `app::tasks::inputs::Input`.
     pub input: String,
     pub state: TaskState,
     pub confirmed_at: Option<i64>,
@@ -231,7 +232,7 @@ impl Repo {
             self.query("UPDATE task_steps SET state = 'failed' WHERE task_id = $1 AND node_id = $2 AND step = $3")
                 .bind(&task.id)
                 .bind(node.id)
-                .bind(procedures::join::Step::Contact.name())
+                .bind(join::Step::Contact.name())
                 .execute(&mut tx)
                 .await?;
         }

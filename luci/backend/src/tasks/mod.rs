@@ -7,12 +7,12 @@ pub mod deliver;
 
 use std::time::Duration;
 
+use model::sentence::Text;
 use procedures::RunOutcome;
-use procedures::drill::DrillResult;
-use shared::sentence::Text;
+use procedures::drills::DrillResult;
 
-use crate::app::journal::Journal;
-use crate::app::task_inputs::{Input, input};
+use crate::app::tasks::inputs::{Input, input};
+use crate::app::tasks::journal::Journal;
 use crate::app::{App, AppError};
 use crate::repo::clusters::{Cluster, ClusterState};
 use crate::repo::tasks::{Task, TaskKind, TaskState};
@@ -37,7 +37,7 @@ async fn drive(app: App, task: String) {
     let mut errors = 0;
     while let Err(error) = Box::pin(run(&app, &task)).await {
         if errors == 0 {
-            tracing::error!(task, error = shared::chain(&error), "a task is interrupted, and continues later");
+            tracing::error!(task, error = model::chain(&error), "a task is interrupted, and continues later");
         }
         errors += 1;
         if errors >= ERRORS_MAX && app.repo.leave_running(&task, TaskState::Failed).await.is_ok() {
@@ -65,7 +65,7 @@ async fn run(app: &App, id: &str) -> Result<(), AppError> {
         RunOutcome::Unconfirmed => TaskState::Confirm,
         RunOutcome::Failed(failures) => {
             for (step, error) in &failures {
-                tracing::warn!(task = id, step = step.name, error = shared::chain(error), "a step failed");
+                tracing::warn!(task = id, step = step.name, error = model::chain(error), "a step failed");
             }
             if task.kind == TaskKind::Drill {
                 fail_drill(app, &task, Text::clauses(failures.iter().map(|(_, error)| error.text()))).await?;

@@ -45,7 +45,7 @@ impl CertificateFiles {
         if std::mem::replace(&mut last.0, now) != now {
             match read(&self.paths) {
                 Ok(renewed) => last.1 = renewed,
-                Err(error) => tracing::warn!(error = shared::chain(&error), "keeping the previous certificate"),
+                Err(error) => tracing::warn!(error = model::chain(&error), "keeping the previous certificate"),
             }
         }
         Arc::clone(&last.1)

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use shared::agents::metadata::AgentClass;
+use model::agents::metadata::AgentClass;
 
 use super::Watcher;
 use crate::ricci_client::{Ricci, RicciError};
@@ -45,7 +45,7 @@ async fn look(watcher: &Watcher) -> bool {
                 Ok(all) => complete &= all,
                 Err(error) => {
                     complete = false;
-                    tracing::debug!(node = %node.name, error = shared::chain(&error), "cannot list the agents");
+                    tracing::debug!(node = %node.name, error = model::chain(&error), "cannot list the agents");
                     break;
                 }
             }

@@ -27,7 +27,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
         if (before.is_some() || is_running(&known))
             && let Err(error) = Box::pin(copy(&watcher, &mut known)).await
         {
-            tracing::warn!(error = shared::chain(&error), "cannot store the tasks of ccs");
+            tracing::warn!(error = model::chain(&error), "cannot store the tasks of ccs");
         }
         let changed = async { changes.wait_for(|snapshot| marks(snapshot) != before).await.is_ok() };
         let _ = tokio::time::timeout(if is_running(&known) { WHILE_RUNNING } else { EVERY }, changed).await;

@@ -8,18 +8,18 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use management::wire::api::ProblemCode;
-use shared::ids::{ConfDigest, NodeName};
-use shared::sentence;
-use shared::status::{ClusterStatus, Fact, Phase, StreamItem, StreamPosition};
+use model::ids::{ConfDigest, NodeName};
+use model::sentence;
+use model::status::{ClusterStatus, Fact, Phase, StreamItem, StreamPosition};
 use tokio::time::Instant;
 
 use super::{StreamState, Watcher};
 use crate::clock;
 use crate::incidents::StreamGap;
 use crate::repo::clusters::StoredStatus;
-use crate::repo::events::ReceivedEvents;
+use crate::repo::configuration::versions::{ConfOrigin, StoredConf};
+use crate::repo::history::events::ReceivedEvents;
 use crate::repo::nodes::Node;
-use crate::repo::versions::{ConfOrigin, StoredConf};
 use crate::ricci_client::{Ricci, RicciError, StatusStream};
 
 /// Delay before the next member is tried in parallel.
@@ -90,7 +90,7 @@ impl StreamFollower {
     async fn open(&mut self) -> Result<OpenStream, StreamState> {
         let now = clock::now_ms();
         let mut nodes = self.watcher.repo.nodes_of(self.watcher.cluster).await.map_err(|error| {
-            tracing::error!(error = shared::chain(&error), "the nodes cannot be read");
+            tracing::error!(error = model::chain(&error), "the nodes cannot be read");
             StreamState::Lost { since: now, why: "luci cannot read its database".into() }
         })?;
         nodes.retain(|node| node.paired_at.is_some());
@@ -229,7 +229,7 @@ impl StreamFollower {
         if !facts.is_empty()
             && let Err(error) = self.watcher.repo.store_facts(self.watcher.cluster, &facts, &mut self.told).await
         {
-            tracing::error!(error = shared::chain(&error), "events cannot be stored");
+            tracing::error!(error = model::chain(&error), "events cannot be stored");
         }
         self.watcher.update(|snapshot| {
             let status = match (snapshot.status.take(), &item) {
@@ -261,7 +261,7 @@ impl StreamFollower {
         // The member may have reported some of them.
         match self.watcher.repo.store_facts(self.watcher.cluster, &missed, &mut ReceivedEvents::default()).await {
             Ok(_) => self.watcher.update(|_| {}),
-            Err(error) => tracing::error!(error = shared::chain(&error), "events cannot be stored"),
+            Err(error) => tracing::error!(error = model::chain(&error), "events cannot be stored"),
         }
     }
 
@@ -297,7 +297,7 @@ impl StreamFollower {
                     repo.store_conf(self.watcher.cluster, &conf).await.map(|()| matches)
                 }
                 Err(error) => {
-                    tracing::warn!(error = shared::chain(&error), "cannot read the current configuration");
+                    tracing::warn!(error = model::chain(&error), "cannot read the current configuration");
                     Ok(false)
                 }
             },
@@ -310,7 +310,7 @@ impl StreamFollower {
             }
             // Retried with the next item.
             Ok(false) => {}
-            Err(error) => tracing::error!(error = shared::chain(&error), "a configuration cannot be stored"),
+            Err(error) => tracing::error!(error = model::chain(&error), "a configuration cannot be stored"),
         }
     }
 
@@ -327,7 +327,7 @@ impl StreamFollower {
         if let Some(stored) = stored
             && let Err(error) = self.watcher.repo.store_status(self.watcher.cluster, &stored).await
         {
-            tracing::error!(error = shared::chain(&error), "the status cannot be stored");
+            tracing::error!(error = model::chain(&error), "the status cannot be stored");
         }
         self.unstored = false;
     }

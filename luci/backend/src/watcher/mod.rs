@@ -13,10 +13,10 @@ mod usage;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 
-use management::judgement::health::{Health, Observation, Records, Ricci, TaskActivity, UnreachableCause, health};
+use management::health::{Health, Observation, Records, Ricci, TaskActivity, UnreachableCause, health};
 use management::wire::api::NodeReport;
-use shared::ids::{ConfVersion, NodeName};
-use shared::status::{ClusterStatus, NodeStatus};
+use model::ids::{ConfVersion, NodeName};
+use model::status::{ClusterStatus, NodeStatus};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 

@@ -58,7 +58,7 @@ async fn ask_all(watcher: &Watcher, asking: &mut HashSet<NodeRow>, calls: &mut J
     let nodes = match watcher.repo.nodes_of(watcher.cluster).await {
         Ok(nodes) => nodes,
         Err(error) => {
-            tracing::error!(error = shared::chain(&error), "the nodes cannot be read");
+            tracing::error!(error = model::chain(&error), "the nodes cannot be read");
             return;
         }
     };
@@ -133,12 +133,12 @@ async fn take(watcher: &Watcher, node: &Node, answer: Result<NodeReport, RicciEr
             if same {
                 return;
             }
-            tracing::warn!(node = %node.name, error = shared::chain(&error), "ricci cannot be asked");
+            tracing::warn!(node = %node.name, error = model::chain(&error), "ricci cannot be asked");
             watcher.repo.store_silence(node.id, since, &why).await
         }
     };
     if let Err(error) = stored {
-        tracing::error!(error = shared::chain(&error), "a node's report cannot be stored");
+        tracing::error!(error = model::chain(&error), "a node's report cannot be stored");
     }
 }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use shared::ids::NodeName;
+use model::ids::NodeName;
 
 use super::Watcher;
 use crate::repo::nodes::Node;
@@ -25,7 +25,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
         };
         for (node, missing) in &lacking {
             let nodes = watcher.repo.nodes_of(watcher.cluster).await.unwrap_or_else(|error| {
-                tracing::error!(error = shared::chain(&error), "the nodes cannot be read");
+                tracing::error!(error = model::chain(&error), "the nodes cannot be read");
                 Vec::new()
             });
             let Some(target) = nodes.iter().find(|one| one.name == *node) else { continue };
@@ -35,7 +35,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
                     let left = left.join(", ");
                     tracing::warn!(%node, left, "no node has these secrets");
                 }
-                Err(error) => tracing::warn!(%node, error = shared::chain(&error), "secrets cannot be handed on"),
+                Err(error) => tracing::warn!(%node, error = model::chain(&error), "secrets cannot be handed on"),
             }
         }
         if !lacking.is_empty() {

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use shared::conf::sealed::PREFIX;
-use shared::ids::NodeName;
+use model::conf::secrets::sealed::PREFIX;
+use model::ids::NodeName;
 use tokio::time::Instant;
 
 use super::Watcher;
@@ -31,7 +31,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
     loop {
         tokio::time::sleep(EVERY).await;
         if let Err(error) = look(&watcher, &mut since).await {
-            tracing::warn!(error = shared::chain(&error), "unused secrets are not looked for");
+            tracing::warn!(error = model::chain(&error), "unused secrets are not looked for");
         }
     }
 }
@@ -55,7 +55,7 @@ async fn look(watcher: &Watcher, since: &mut UnusedSecrets) -> Result<(), RepoEr
             match ricci.call(calls::DELETE_SECRET.of(&name), &()).await {
                 Ok(()) => tracing::info!(node = %node.name, secret = name, "a secret that no version uses was removed"),
                 Err(error) => {
-                    tracing::warn!(node = %node.name, secret = name, error = shared::chain(&error), "it stays")
+                    tracing::warn!(node = %node.name, secret = name, error = model::chain(&error), "it stays")
                 }
             }
         }

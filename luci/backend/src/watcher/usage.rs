@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use management::wire::usage::{Load, NodeUsage};
-use shared::sentence::Text;
+use model::sentence::Text;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::{NodeObservation, Watcher};
 use crate::clock;
 use crate::ids::NodeRow;
+use crate::repo::history::usage::{STEP_MS, UsagePoint};
 use crate::repo::nodes::Node;
-use crate::repo::usage::{STEP_MS, UsagePoint};
 use crate::ricci_client::RicciError;
 
 /// With a report every 5 s, every third one is followed by a poll.
@@ -57,7 +57,7 @@ impl Poller {
         if let Some(point) = polled.advance(clock::now_ms())
             && let Err(error) = watcher.repo.store_usage(node.id, &point).await
         {
-            tracing::error!(error = shared::chain(&error), "cannot store the usage of a node");
+            tracing::error!(error = model::chain(&error), "cannot store the usage of a node");
         }
         let Some(corosync) = corosync else {
             polled.asked = None;

@@ -1,44 +1,22 @@
 //! `/api/v1`: the same data and the same permissions as the pages, as JSON. Each route includes its documentation, and
 //! the OpenAPI document is generated from the routes.
 
-mod account;
-mod applications;
-mod audit;
-mod availability;
-mod balancers;
+mod accounts;
 mod bodies;
-mod checks;
-mod client_checks;
 mod clusters;
-mod database_backups;
-mod databases;
-mod detection;
-mod diagnosis;
-mod heartbeat;
-mod incidents;
-mod logs;
-mod maintenance;
-mod managers;
-mod network_work;
+mod configuration;
+mod health;
+mod history;
+pub(super) mod idempotency;
 mod nodes;
-mod notifications;
-pub(super) mod once;
 pub(super) mod openapi;
-mod pacemaker;
 pub(super) mod placement;
 pub(super) mod problem;
 mod resources;
 mod route;
-mod service_files;
 mod services;
 mod storage;
-mod survival;
 mod tasks;
-mod templates;
-mod usage;
-mod users;
-mod versions;
-mod witness;
 
 use std::sync::LazyLock;
 
@@ -60,39 +38,39 @@ pub(super) fn routes() -> Vec<Route> {
         get("/api/v1/openapi.json", AccessRule::Open, document)
             .doc(says("Get the OpenAPI description", 200).gives_as::<Map<String, Value>>("Any")),
     ];
-    routes.extend(audit::routes());
-    routes.extend(users::routes());
-    routes.extend(account::routes());
-    routes.extend(clusters::routes());
-    routes.extend(services::routes());
-    routes.extend(heartbeat::routes());
-    routes.extend(pacemaker::routes());
-    routes.extend(availability::routes());
-    routes.extend(incidents::routes());
-    routes.extend(detection::routes());
-    routes.extend(diagnosis::routes());
-    routes.extend(logs::routes());
-    routes.extend(usage::routes());
-    routes.extend(checks::routes());
-    routes.extend(nodes::routes());
-    routes.extend(maintenance::routes());
-    routes.extend(witness::routes());
-    routes.extend(network_work::routes());
-    routes.extend(managers::routes());
-    routes.extend(survival::routes());
+    routes.extend(history::audit::routes());
+    routes.extend(accounts::users::routes());
+    routes.extend(accounts::preferences::routes());
+    routes.extend(clusters::routes::routes());
+    routes.extend(services::routes::routes());
+    routes.extend(clusters::heartbeat::routes());
+    routes.extend(clusters::pacemaker::routes());
+    routes.extend(history::availability::routes());
+    routes.extend(history::incidents::routes());
+    routes.extend(health::detection::routes());
+    routes.extend(health::diagnosis::routes());
+    routes.extend(history::logs::routes());
+    routes.extend(nodes::usage::routes());
+    routes.extend(health::checks::routes());
+    routes.extend(nodes::routes::routes());
+    routes.extend(nodes::maintenance::routes());
+    routes.extend(clusters::witness::routes());
+    routes.extend(clusters::network_work::routes());
+    routes.extend(clusters::managers::routes());
+    routes.extend(health::survival::routes());
     routes.extend(placement::routes());
-    routes.extend(versions::routes());
-    routes.extend(resources::routes());
-    routes.extend(client_checks::routes());
-    routes.extend(balancers::routes());
+    routes.extend(configuration::routes());
+    routes.extend(resources::routes::routes());
+    routes.extend(services::client_checks::routes());
+    routes.extend(resources::balancers::routes());
     routes.extend(storage::routes());
-    routes.extend(templates::routes());
-    routes.extend(databases::routes());
-    routes.extend(applications::routes());
-    routes.extend(service_files::routes());
-    routes.extend(database_backups::routes());
+    routes.extend(services::templates::routes());
+    routes.extend(services::databases::routes());
+    routes.extend(services::applications::routes());
+    routes.extend(services::service_files::routes());
+    routes.extend(services::backups::routes());
     routes.extend(tasks::routes());
-    routes.extend(notifications::routes());
+    routes.extend(history::notifications::routes());
     routes
 }
 

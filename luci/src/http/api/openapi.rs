@@ -2,8 +2,8 @@
 //! served.
 
 use management::wire::api::schemas::{BodyType, Schemas};
+use model::conf::edit::Attributes;
 use serde_json::{Map, Value, json};
-use shared::conf::edit::Attributes;
 
 use super::problem::ProblemBody;
 use crate::http::auth::{AccessRule, Doc, QueryParameter, Route};

@@ -4,11 +4,11 @@ use axum::Json;
 use axum::extract::State;
 use backend::app::{App, AppError};
 use backend::repo::clusters::Cluster;
+use model::conf::services::placement::PlacementRule;
+use model::placement::why::PredictedChange;
+use model::status::Command;
 use schemars::JsonSchema;
 use serde::Serialize;
-use shared::conf::placement::PlacementRule;
-use shared::status::Command;
-use shared::why::PredictedChange;
 
 use super::route::{ApiResult, VIEWER, says};
 use crate::http::auth::{Route, get};

@@ -5,11 +5,11 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use backend::app::{AppError, FieldError};
 use backend::ricci_client::RicciError;
+use model::conf::Finding;
 use schemars::JsonSchema;
 use serde::Serialize;
-use shared::conf::Finding;
 
-use crate::http::error::{PageError, TOO_LARGE, tell};
+use crate::http::layout::error::{PageError, TOO_LARGE, tell};
 
 /// An error as `application/problem+json`.
 #[derive(Debug)]

@@ -4,15 +4,15 @@ use axum::Json;
 use axum::extract::{FromRequest, Request};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use backend::repo::users::Role;
+use backend::repo::accounts::users::Role;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::problem::ApiError;
 use crate::http::auth::{AccessRule, Doc};
-use crate::http::error::PageError;
-use crate::http::forms::BODY_WAIT;
+use crate::http::layout::error::PageError;
+use crate::http::layout::forms::BODY_WAIT;
 use crate::http::state::RouterState;
 
 pub(super) const VIEWER: AccessRule = AccessRule::Cluster(Role::Viewer);

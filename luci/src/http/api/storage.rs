@@ -3,14 +3,14 @@
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
-use backend::app::storage::{PlanOutcome, Warnings};
+use backend::app::storage::plans::{PlanOutcome, Warnings};
 use backend::app::{App, AppError, FieldError, Principal};
 use backend::repo::clusters::Cluster;
 use management::setup::review::Finding;
 use management::setup::storage::{NodeStorage, Plan};
+use model::ids::NodeName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::ids::NodeName;
 
 use super::route::{ADMINISTRATOR, ApiResult, Body, VIEWER, says};
 use crate::http::auth::{QueryParameter, Route, get, post};

@@ -9,8 +9,8 @@ use axum::http::StatusCode;
 use backend::app::memory::tasks::PairSecret;
 use backend::app::{App, AppError, Principal};
 use backend::ids::NodeRow;
+use backend::repo::accounts::users::Role;
 use backend::repo::tasks::{StepState, Task, TaskKind, TaskState};
-use backend::repo::users::Role;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 

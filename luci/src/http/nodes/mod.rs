@@ -1,23 +1,25 @@
-//! Nodes of a cluster: list, single node and its properties.
+//! Pages for nodes: actions, pairing and rolling maintenance. This file has the list, a single node and its properties.
 
-pub(super) mod orders;
+pub(super) mod actions;
+pub(super) mod maintenance;
 pub(super) mod pairing;
+pub(super) mod panels;
 
 use axum::extract::{Path, Query, State};
 use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
-use shared::conf::edit::{AttributeChanges, Edit};
-use shared::sentence;
-use views::connectivity::ConnectivityPanel;
-use views::form_errors::FormErrors;
+use model::conf::edit::{AttributeChanges, Edit};
+use model::sentence;
+use views::components::form_errors::FormErrors;
 use views::lists::nodes::NodesPage;
-use views::usage::UsagePanel;
+use views::nodes::connectivity::ConnectivityPanel;
+use views::nodes::usage::UsagePanel;
 
-use super::pages::{Page, known_conf, render, snapshot};
-use super::parts::lists::{Filter, framed};
-use super::parts::nodes::{graphs_panel, node_address, node_page};
+use self::panels::{graphs_panel, node_address, node_page};
+use super::layout::page::{Page, known_conf, render, snapshot};
+use super::layout::submit::{NextPage, respond};
+use super::lists::panels::{Filter, framed};
 use super::session::PostedForm;
-use super::submit::{NextPage, respond};
 
 pub(super) async fn nodes(
     State(app): State<App>,

@@ -3,16 +3,16 @@
 use axum::extract::{Path, State};
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
-use shared::sentence;
-use views::form_errors::FormErrors;
-use views::node_row::NodeRowForm;
-use views::nodes::NodeFormPage;
+use model::sentence;
+use views::components::form_errors::FormErrors;
+use views::components::node_row::NodeRowForm;
+use views::nodes::pages::NodeFormPage;
 
-use crate::http::error::PageError;
-use crate::http::pages::{Page, at, form_shell, render};
-use crate::http::parts::nodes::node_address;
+use crate::http::layout::error::PageError;
+use crate::http::layout::page::{Page, at, form_shell, render};
+use crate::http::layout::submit::{NextPage, respond};
+use crate::http::nodes::panels::node_address;
 use crate::http::session::PostedForm;
-use crate::http::submit::{NextPage, respond};
 
 async fn add_page(
     app: &App,

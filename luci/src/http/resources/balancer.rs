@@ -1,17 +1,17 @@
 //! The live state of a load balancer on the page of its resource.
 
-use backend::app::balancers::configs;
+use backend::app::resources::balancers::configs;
 use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use backend::url::part;
-use shared::conf::ldirectord;
-use shared::ids::ServiceName;
+use model::conf::services::ldirectord;
+use model::ids::ServiceName;
 use views::resources::ResourcePage;
 use views::resources::balancer::{BalancerCard, BalancerView, TestPanel};
 
 use super::form::EditedResource;
-use crate::http::conf::WorkingConf;
-use crate::http::error::PageError;
+use crate::http::configuration::conf::WorkingConf;
+use crate::http::layout::error::PageError;
 
 /// The state of a load balancer, based on the configuration that this user sees.
 pub(in crate::http) async fn balancer_now(
@@ -22,7 +22,7 @@ pub(in crate::http) async fn balancer_now(
     name: &str,
 ) -> Result<Option<BalancerView>, PageError> {
     let stored = app.working_conf(who, cluster).await?;
-    let conf = stored.and_then(|stored| shared::conf::load_view(&stored.text));
+    let conf = stored.and_then(|stored| model::conf::load_view(&stored.text));
     let found = conf.as_ref().and_then(|conf| configs(conf, service).into_iter().find(|(one, _)| *one == name));
     let Some((_, config)) = found else { return Ok(None) };
     Ok(Some(BalancerView::new(app.running_balancer(cluster, service).await?, config)))

@@ -2,28 +2,28 @@
 
 use backend::app::resources::{AgentValidation, ResourceInput, ValidationStatus, agent_of, nodes_of};
 use backend::app::{App, AppError, Principal};
-use shared::agents::mapping;
-use shared::agents::metadata::{AgentClass, in_language};
-use shared::conf::edit::{AttributeChanges, Attributes};
-use shared::conf::ldirectord::{self, VirtualService};
-use shared::ids::ServiceName;
-use shared::sentence;
-use shared::sentence::Text;
-use views::fields::AgentText;
-use views::form_errors::FormErrors;
+use model::agents::mapping;
+use model::agents::metadata::{AgentClass, in_language};
+use model::conf::edit::{AttributeChanges, Attributes};
+use model::conf::services::ldirectord::{self, VirtualService};
+use model::ids::ServiceName;
+use model::sentence;
+use model::sentence::Text;
+use views::components::fields::AgentText;
+use views::components::form_errors::FormErrors;
+use views::components::schema_form::{folded, language_of_agents};
 use views::resources::balancer::BalancerForm;
 use views::resources::fields::{ISOLATION, isolation_fields};
 use views::resources::form::{self, AGENT};
 use views::resources::kinds::kind_title;
 use views::resources::{CheckedPanel, ResourcePage};
-use views::schema_form::{folded, language_of_agents};
 
 use super::virtuals::{self, BalancerFields};
-use crate::http::conf::{WorkingConf, frame};
-use crate::http::error::PageError;
-use crate::http::forms::Fields;
-use crate::http::pages::{at, form_errors};
-use crate::http::parts::resources::{proposals, script_of};
+use crate::http::configuration::conf::{WorkingConf, frame};
+use crate::http::layout::error::PageError;
+use crate::http::layout::forms::Fields;
+use crate::http::layout::page::{at, form_errors};
+use crate::http::resources::choice::{proposals, script_of};
 
 /// The subject of the form.
 #[derive(Debug, Clone, Default)]
@@ -286,7 +286,7 @@ fn refusal(words: &AgentValidation) -> Option<Text> {
             "{agent} on {node} rejected these settings: {meaning}",
             agent = words.agent,
             node = worst.node,
-            meaning = shared::text::ocf_meaning(code)
+            meaning = model::rhel6_text::ocf_meaning(code)
         )
         .into(),
     )

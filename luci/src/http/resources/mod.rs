@@ -1,38 +1,40 @@
 //! Shared resources, which any number of services can use.
 
 pub(super) mod balancer;
+pub(super) mod choice;
 pub(super) mod form;
 mod servers;
 pub(super) mod tree;
 pub mod virtuals;
 
 use axum::extract::{Path, Query, State};
-use backend::app::conf::{ChangeOutcome, CurrentConf};
+use backend::app::configuration::conf::{ChangeOutcome, CurrentConf};
+use backend::app::configuration::detach;
 use backend::app::resources::users_of;
-use backend::app::{App, AppError, Principal, detach};
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::url::part;
+use model::agents::mapping;
+use model::conf::edit::{Edit, ResourceSpec};
+use model::ids::ServiceName;
+use model::sentence;
+use model::sentence::Sentence;
 use serde::Deserialize;
-use shared::agents::mapping;
-use shared::conf::edit::{Edit, ResourceSpec};
-use shared::ids::ServiceName;
-use shared::sentence;
-use shared::sentence::Sentence;
-use views::form_errors::FormErrors;
+use views::components::form_errors::FormErrors;
 use views::lists::resources::ResourcesPage;
 use views::resources::ResourcePage;
 
+use self::choice::{check_script, choice_page};
 use self::form::{
     EditedResource, at_fields, check_kind, checked, chosen_agent, merged_actions, sent_actions, with_changes,
 };
-use super::conf::{WorkingConf, attribute_changes, changed, known, new_attributes};
-use super::error::PageError;
-use super::forms::Fields;
-use super::pages::{Page, at, render};
-use super::parts::lists::{Filter, framed};
-use super::parts::resources::{check_script, choice_page};
+use super::configuration::conf::{WorkingConf, attribute_changes, changed, known, new_attributes};
+use super::layout::error::PageError;
+use super::layout::forms::Fields;
+use super::layout::page::{Page, at, render};
+use super::layout::submit::{NextPage, respond};
+use super::lists::panels::{Filter, framed};
 use super::session::PostedForm;
-use super::submit::{NextPage, respond};
 
 /// Services that refer to a shared resource.
 fn users(known: &WorkingConf, kind: &str, name: &str) -> Vec<String> {

@@ -2,12 +2,12 @@
 //! so settings that luci does not recognize are preserved.
 
 use backend::app::AppError;
-use shared::conf::edit::AttributeChanges;
-use shared::conf::ldirectord::{Change, change, parse};
-use shared::sentence;
+use model::conf::edit::AttributeChanges;
+use model::conf::services::ldirectord::{Change, change, parse};
+use model::sentence;
 
 use super::form::EditedResource;
-use crate::http::forms::Fields;
+use crate::http::layout::forms::Fields;
 
 /// The attribute with the configuration.
 const CONFIG: &str = "config";

@@ -1,16 +1,17 @@
 //! The resource tree of a service: add, edit, move and remove resources. Every change is added to the user's draft.
 
 use axum::extract::{Path, Query, State};
-use backend::app::conf::ChangeOutcome;
+use backend::app::configuration::conf::ChangeOutcome;
 use backend::app::resources::tree::{self, Direction, TreeChange, TreePosition};
-use backend::app::{App, AppError, Principal, client_checks};
+use backend::app::services::client_checks;
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
+use model::conf::edit::{AttributeChanges, ResourceSpec};
+use model::ids::ServiceName;
+use model::sentence;
+use model::sentence::{Sentence, Text};
 use serde::Deserialize;
-use shared::conf::edit::{AttributeChanges, ResourceSpec};
-use shared::ids::ServiceName;
-use shared::sentence;
-use shared::sentence::{Sentence, Text};
-use views::form_errors::FormErrors;
+use views::components::form_errors::FormErrors;
 use views::resources::ResourcePage;
 use views::resources::kinds::{KindsPage, kind_title};
 use views::resources::tree::{RemovePage, spec_name};
@@ -20,14 +21,14 @@ use super::form::{
     with_changes,
 };
 use super::{balancer, servers};
-use crate::http::conf::{WorkingConf, attribute_changes, changed, frame, known, new_attributes};
-use crate::http::error::PageError;
-use crate::http::forms::Fields;
-use crate::http::pages::{Page, render};
-use crate::http::parts::resources::{check_script, choice_page, choices, reference};
-use crate::http::parts::services::service_address;
+use crate::http::configuration::conf::{WorkingConf, attribute_changes, changed, frame, known, new_attributes};
+use crate::http::layout::error::PageError;
+use crate::http::layout::forms::Fields;
+use crate::http::layout::page::{Page, render};
+use crate::http::layout::submit::{NextPage, respond};
+use crate::http::resources::choice::{check_script, choice_page, choices, reference};
+use crate::http::services::panels::service_address;
 use crate::http::session::PostedForm;
-use crate::http::submit::{NextPage, respond};
 
 fn gone() -> AppError {
     AppError::Conflict("this resource no longer exists; reload the page".into())
@@ -369,7 +370,7 @@ pub(crate) async fn remove_form(
     let (mut rest, checks) = client_checks::split(&known.document, &name)?;
     tree::apply(&mut rest, &TreeChange::Remove { place: place.clone(), keep_children: false })?;
     rest.extend(checks);
-    let edit = shared::conf::Edit::SetService { name: name.clone(), attributes: [].into(), resources: Some(rest) };
+    let edit = model::conf::Edit::SetService { name: name.clone(), attributes: [].into(), resources: Some(rest) };
     render(&RemovePage {
         commands: known.commands_of(&[edit]),
         shell,

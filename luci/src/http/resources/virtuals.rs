@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use backend::app::AppError;
-use shared::conf::ldirectord::{METHODS, VirtualService, parse};
-use shared::sentence;
+use model::conf::services::ldirectord::{METHODS, VirtualService, parse};
+use model::sentence;
 use views::resources::balancer::SCHEDULERS;
 
 /// The fields of the form, by their names after `lb-`.
@@ -93,7 +93,7 @@ fn addresses(entered: &BalancerFields, name: &str, port: Option<u16>) -> Result<
     let read = |word: &str| {
         let with_port = || Some(SocketAddr::new(word.parse::<IpAddr>().ok()?, port?));
         word.parse::<SocketAddr>().ok().or_else(with_port).ok_or_else(|| {
-            let word = shared::conf::finding::short(word);
+            let word = model::conf::finding::short(word);
             AppError::field(field.as_str(), sentence!("{word} is not an address such as 10.0.0.11:80", word))
         })
     };

@@ -4,29 +4,29 @@
 use axum::extract::{Path, Query, State};
 use axum::http::Uri;
 use axum::response::{IntoResponse, Redirect};
-use backend::app::applications::ReviewedChange;
-use backend::app::databases::AcceptedReview;
+use backend::app::services::applications::ReviewedChange;
+use backend::app::services::databases::AcceptedReview;
 use backend::app::{App, AppError, Principal};
+use backend::repo::accounts::users::Role;
 use backend::repo::clusters::Cluster;
-use backend::repo::users::Role;
 use management::setup::applications::{ImageSource, NewApplication};
 use management::setup::folders::NewFolder;
+use model::ids::ServiceName;
+use model::sentence;
 use procedures::service_files::{FileChoice, NONE};
 use serde::Deserialize;
-use shared::ids::ServiceName;
-use shared::sentence;
-use views::form_errors::FormErrors;
+use views::components::form_errors::FormErrors;
 use views::services::containers::ContainerLogPage;
 use views::services::databases::ReviewPart;
 use views::services::reviewed::{Form, FormSubject, ReviewedPage};
 
 use crate::http::auth::{AccessRule, Route, get, post};
-use crate::http::conf::{frame, known};
-use crate::http::error::PageError;
-use crate::http::forms::Fields;
-use crate::http::pages::{Page, at, form_errors, render, render_refused};
-use crate::http::parts::services::service_address;
+use crate::http::configuration::conf::{frame, known};
+use crate::http::layout::error::PageError;
+use crate::http::layout::forms::Fields;
+use crate::http::layout::page::{Page, at, form_errors, render, render_refused};
 use crate::http::resources::form::at_fields;
+use crate::http::services::panels::service_address;
 use crate::http::session::PostedForm;
 
 pub(in crate::http) fn routes() -> Vec<Route> {

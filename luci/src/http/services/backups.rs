@@ -3,29 +3,29 @@
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use axum::response::{IntoResponse, Redirect};
-use backend::app::databases::{digest, model};
+use backend::app::services::databases::{digest, model};
 use backend::app::{App, AppError, Principal};
+use backend::repo::accounts::users::Role;
 use backend::repo::clusters::Cluster;
-use backend::repo::users::Role;
 use management::formats::commands;
-use management::setup::databases::backups::{self, BackupEntries, RestoreEntries, RestoreReview, words};
-use shared::conf::database::Database;
-use shared::conf::model::Service;
-use shared::ids::ServiceName;
-use shared::sentence;
-use shared::sentence::Text;
-use views::confirm::ConfirmPage;
-use views::form_errors::FormErrors;
+use management::setup::databases::backups::{self, BackupEntries, RestoreEntries, RestoreReview, state_text};
+use model::conf::services::databases::Database;
+use model::conf::types::Service;
+use model::ids::ServiceName;
+use model::sentence;
+use model::sentence::Text;
+use views::components::confirm::ConfirmPage;
+use views::components::form_errors::FormErrors;
 use views::services::backups::{BackupsPage, RepositoryFields, RestorePage, restore_fields, schedule_fields};
 use views::services::databases::ReviewPart;
 
 use crate::http::auth::{AccessRule, Route, get, post};
-use crate::http::conf::{WorkingConf, changed, frame, known};
-use crate::http::error::PageError;
-use crate::http::forms::Fields;
-use crate::http::pages::{Page, form_errors, form_shell, render, render_refused, snapshot};
-use crate::http::parts::services::service_address;
+use crate::http::configuration::conf::{WorkingConf, changed, frame, known};
+use crate::http::layout::error::PageError;
+use crate::http::layout::forms::Fields;
+use crate::http::layout::page::{Page, form_errors, form_shell, render, render_refused, snapshot};
 use crate::http::resources::form::at_fields;
+use crate::http::services::panels::service_address;
 use crate::http::session::PostedForm;
 
 type ServicePath = Path<(String, String)>;
@@ -201,7 +201,7 @@ async fn restore_page(
 ) -> Result<RestorePage, PageError> {
     let (service, database) = find(known, name)?;
     let snapshot = snapshot(app, &known.cluster);
-    let periods = snapshot.live().and_then(|status| words::restorable(status.service(name)?.database.as_deref()?));
+    let periods = snapshot.live().and_then(|status| state_text::restorable(status.service(name)?.database.as_deref()?));
     let (shell, head) = frame(app, who, &known.cluster, "services").await?;
     Ok(RestorePage {
         shell,
@@ -254,7 +254,7 @@ async fn restore(
             let wrong_name = fields.name_error(name.bare()).filter(|_| is_accepted);
             // An age would name a later time with every click.
             if let Some(target_us) = plan.as_ref().and_then(|plan| plan.target_us) {
-                entries.time = words::exact_time(target_us);
+                entries.time = state_text::exact_time(target_us);
             }
             if let Some(plan) = plan.filter(|_| is_test || (is_accepted && wrong_name.is_none())) {
                 return Ok(to_task(&Box::pin(app.start_restore(&who, &cluster, (&review, plan), &entries)).await?));
@@ -262,7 +262,7 @@ async fn restore(
             errors.0.extend(wrong_name.map(|text| ("type-name".to_owned(), text)));
             let part =
                 ReviewPart { all_clear: "The repository has a backup for this time.", ..ReviewPart::new(&review, "") };
-            shown = Some((part, Some(words::periods(&periods)).filter(|_| !periods.is_empty())));
+            shown = Some((part, Some(state_text::periods(&periods)).filter(|_| !periods.is_empty())));
         }
         Err(error) => errors = at_fields(form_errors(error)?),
     }

@@ -1,24 +1,24 @@
 //! The form that adds, changes and removes a client check of a service.
 
 use axum::extract::{Path, Query, State};
-use backend::app::client_checks::{self, ClientCheckChange};
+use backend::app::services::client_checks::{self, ClientCheckChange};
 use backend::app::{App, AppError, FieldError, Principal, errors_of};
 use backend::repo::clusters::Cluster;
+use model::conf::Finding;
+use model::conf::edit::Attributes;
+use model::conf::services::client_checks::{CheckKind, ELEMENT, suggested_kind};
+use model::ids::ServiceName;
+use model::sentence;
 use serde::Deserialize;
-use shared::conf::Finding;
-use shared::conf::client_check::{CheckKind, ELEMENT, suggested_kind};
-use shared::conf::edit::Attributes;
-use shared::ids::ServiceName;
-use shared::sentence;
-use views::form_errors::{FormErrors, explain};
+use views::components::form_errors::{FormErrors, explain};
 use views::services::client_checks::{ClientCheckPage, form_fields};
 
-use crate::http::conf::{WorkingConf, attribute_changes, frame, known, new_attributes};
-use crate::http::error::PageError;
-use crate::http::pages::{Page, render};
-use crate::http::parts::services::service_address;
+use crate::http::configuration::conf::{WorkingConf, attribute_changes, frame, known, new_attributes};
+use crate::http::layout::error::PageError;
+use crate::http::layout::page::{Page, render};
+use crate::http::layout::submit::{NextPage, respond};
+use crate::http::services::panels::service_address;
 use crate::http::session::PostedForm;
-use crate::http::submit::{NextPage, respond};
 
 /// An existing check, or the type of a new one.
 #[derive(Debug, Deserialize)]

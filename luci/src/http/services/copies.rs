@@ -4,22 +4,22 @@
 use axum::extract::{Path, Query, State};
 use axum::http::Uri;
 use axum::response::{IntoResponse, Redirect};
-use backend::app::databases::{Repair, model};
+use backend::app::services::databases::{Repair, model};
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use management::formats::commands;
-use management::setup::databases::{edits, words};
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::DatabaseStatus;
-use views::confirm::ConfirmPage;
+use management::setup::databases::{edits, state_text};
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
+use model::sentence::Text;
+use model::status::DatabaseStatus;
+use views::components::confirm::ConfirmPage;
 use views::services::databases::last_commit;
 
-use crate::http::conf::{WorkingConf, changed};
-use crate::http::error::PageError;
-use crate::http::pages::{Page, follow, form_shell, render, render_refused, snapshot};
-use crate::http::parts::services::{ServiceFormQuery, service_address};
+use crate::http::configuration::conf::{WorkingConf, changed};
+use crate::http::layout::error::PageError;
+use crate::http::layout::page::{Page, follow, form_shell, render, render_refused, snapshot};
+use crate::http::services::panels::{ServiceFormQuery, service_address};
 use crate::http::session::PostedForm;
 
 pub(super) async fn remove_form(
@@ -127,7 +127,7 @@ fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
     let why = database.and_then(|database| database.waits_for.as_ref());
     texts.extend(why.map(|why| Text::from(sentence!("The database waits, because {why}.", why = why.sentence()))));
     for copy in database.into_iter().flat_map(|database| &database.copies) {
-        let state = Text::list([Text::from(words::role(copy.role))].into_iter().chain(last_commit(copy)));
+        let state = Text::list([Text::from(state_text::role(copy.role))].into_iter().chain(last_commit(copy)));
         texts.push(sentence!("{node}: {role}", node = copy.node, role = state).into());
     }
     if database.is_some_and(DatabaseStatus::has_no_data) {

@@ -2,32 +2,32 @@
 
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Redirect};
-use backend::app::conf::CurrentConf;
-use backend::app::databases::{AcceptedReview, model};
+use backend::app::configuration::conf::CurrentConf;
+use backend::app::services::databases::{AcceptedReview, model};
 use backend::app::{App, AppError, Principal};
+use backend::repo::accounts::users::Role;
 use backend::repo::clusters::Cluster;
-use backend::repo::users::Role;
 use management::setup::databases::edits::{self, SettingsChange};
 use management::setup::databases::{NewDatabase, OFFERS, Offer};
 use management::setup::review::Review;
-use shared::conf::database::DatabaseKind;
-use shared::ids::ServiceName;
-use shared::sentence;
-use views::form_errors::FormErrors;
+use model::conf::services::databases::DatabaseKind;
+use model::ids::ServiceName;
+use model::sentence;
+use views::components::form_errors::FormErrors;
 use views::services::databases::{
     DatabaseSettingsPage, NewCopyPage, NewDatabasePage, ReviewPart, new_fields, settings_fields,
 };
 
 use super::copies;
 use crate::http::auth::{AccessRule, Route, get, post};
-use crate::http::conf::{WorkingConf, frame, known};
-use crate::http::error::PageError;
-use crate::http::forms::Fields;
-use crate::http::pages::{Page, form_errors, render, render_refused};
-use crate::http::parts::services::{ServiceFormQuery, service_address};
+use crate::http::configuration::conf::{WorkingConf, frame, known};
+use crate::http::layout::error::PageError;
+use crate::http::layout::forms::Fields;
+use crate::http::layout::page::{Page, form_errors, render, render_refused};
+use crate::http::layout::submit::{NextPage, respond};
 use crate::http::resources::form::at_fields;
+use crate::http::services::panels::{ServiceFormQuery, service_address};
 use crate::http::session::PostedForm;
-use crate::http::submit::{NextPage, respond};
 
 pub(in crate::http) fn routes() -> Vec<Route> {
     const ADMIN: AccessRule = AccessRule::Cluster(Role::Administrator);

@@ -1,30 +1,31 @@
 //! Create, change and delete a service. For its resources see `resources::tree`.
 
 use axum::extract::{Path, Query, State};
-use backend::app::conf::CurrentConf;
-use backend::app::services::check_name as check_service_name;
+use backend::app::configuration::conf::CurrentConf;
+use backend::app::services::rename_and_copy::check_name as check_service_name;
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use management::setup::databases;
+use model::conf::check::services::data;
+use model::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
+use model::ids::ServiceName;
+use model::sentence;
+use model::sentence::Text;
 use serde::Deserialize;
-use shared::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
-use shared::ids::ServiceName;
-use shared::sentence;
-use shared::sentence::Text;
-use views::confirm::ConfirmPage;
-use views::form_errors::FormErrors;
+use views::components::confirm::ConfirmPage;
+use views::components::form_errors::FormErrors;
 use views::services::form::{EveryNodePage, ServiceForm};
 
 use super::builder::edits::edits;
 use super::builder::outline::Outline;
 use super::builder::page::{SubmittedForm, page};
-use crate::http::conf::{WorkingConf, changed, frame, known};
-use crate::http::error::PageError;
-use crate::http::forms::Fields;
-use crate::http::pages::{Page, at, form_errors, form_shell, render};
-use crate::http::parts::services::{service_address, service_page};
+use crate::http::configuration::conf::{WorkingConf, changed, frame, known};
+use crate::http::layout::error::PageError;
+use crate::http::layout::forms::Fields;
+use crate::http::layout::page::{Page, at, form_errors, form_shell, render};
+use crate::http::layout::submit::{NextPage, respond};
+use crate::http::services::panels::{service_address, service_page};
 use crate::http::session::PostedForm;
-use crate::http::submit::{NextPage, respond};
 
 /// Attributes of a service from its form; default values are omitted.
 fn service_attributes(fields: &Fields) -> Result<AttributeChanges, AppError> {
@@ -104,7 +105,8 @@ pub(crate) async fn create_form(
     Query(new): Query<NewService>,
 ) -> Page {
     if !new.template.is_empty() {
-        return crate::http::parts::templates::form(&app, who, &cluster, &new.template, new.unit.as_deref()).await;
+        return crate::http::services::templates_panel::form(&app, who, &cluster, &new.template, new.unit.as_deref())
+            .await;
     }
     let known = known(&app, &who, &cluster.name).await?;
     let (fields, outline, errors) = (Fields::default(), Outline::default(), FormErrors::default());
@@ -119,7 +121,12 @@ pub(crate) async fn create_form(
 
 pub(crate) async fn create(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     if fields.checked("template") {
-        return Box::pin(crate::http::parts::templates::create(State(app), cluster, PostedForm { who, fields })).await;
+        return Box::pin(crate::http::services::templates_panel::create(
+            State(app),
+            cluster,
+            PostedForm { who, fields },
+        ))
+        .await;
     }
     let (known, mut outline) = (known(&app, &who, &cluster.name).await?, Outline::read(&fields)?);
     let stepped = fields.checked("step").then(|| outline.step(&fields, &known));
@@ -206,7 +213,7 @@ pub(crate) async fn delete_form(
 ) -> Page {
     let name = ServiceName::parse(&service);
     let own = known.conf.service(&name).ok_or(AppError::NoSuch { what: "service", name: service })?;
-    let data = shared::conf::check::data::left_behind(own);
+    let data = data::left_behind(own);
     let back = service_address(&known.cluster, name.as_str());
     let heading = Text::from(sentence!("Delete {name}", name));
     let (mut paragraphs, commands) = match databases::edits::find(&known.conf, &name) {

@@ -1,4 +1,5 @@
-//! Service groups: the list, and a single service.
+//! Pages for service groups, with their databases, backups, applications and templates. This file has the list, and a
+//! single service.
 
 pub(super) mod applications;
 pub(super) mod backups;
@@ -8,19 +9,22 @@ mod copies;
 pub(super) mod databases;
 pub(super) mod form;
 pub(super) mod naming;
+pub(super) mod panels;
+pub(super) mod request_verbs;
 pub(super) mod requests;
 pub(super) mod tags;
 pub(super) mod templates;
+mod templates_panel;
 
 use axum::extract::{Path, Query, State};
 use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
-use views::form_errors::FormErrors;
+use views::components::form_errors::FormErrors;
 use views::lists::services::{ServicesPage, all_tags};
 
-use super::pages::{Page, render, snapshot};
-use super::parts::lists::{Filter, framed, sources};
-use super::parts::services::service_page;
+use self::panels::service_page;
+use super::layout::page::{Page, render, snapshot};
+use super::lists::panels::{Filter, framed, sources};
 
 pub(super) async fn services(
     State(app): State<App>,

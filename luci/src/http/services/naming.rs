@@ -1,22 +1,23 @@
 //! Rename and copy a service.
 
 use axum::extract::{Path, State};
-use backend::app::services::{self, CopyValues};
+use backend::app::configuration::conf;
+use backend::app::services::rename_and_copy::{self, CopyValues};
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use management::formats::commands;
-use shared::ids::ServiceName;
-use shared::sentence;
-use views::form_errors::FormErrors;
-use views::short_form::{Group, Input, ShortForm};
+use model::ids::ServiceName;
+use model::sentence;
+use views::components::form_errors::FormErrors;
+use views::components::short_form::{Group, Input, ShortForm};
 
-use crate::http::conf::{WorkingConf, known};
-use crate::http::forms::Fields;
-use crate::http::pages::{Page, render};
-use crate::http::parts::naming::page;
-use crate::http::parts::services::service_address;
+use crate::http::configuration::conf::{WorkingConf, known};
+use crate::http::layout::forms::Fields;
+use crate::http::layout::naming_form::page;
+use crate::http::layout::page::{Page, render};
+use crate::http::layout::submit::{NextPage, respond};
+use crate::http::services::panels::service_address;
 use crate::http::session::PostedForm;
-use crate::http::submit::{NextPage, respond};
 
 fn renaming(known: &WorkingConf, name: &ServiceName, to: &str) -> Result<ShortForm, AppError> {
     known.conf.service(name).ok_or_else(|| AppError::NoSuch { what: "service", name: name.to_string() })?;
@@ -53,7 +54,7 @@ pub(crate) async fn rename(
     let (name, to) = (ServiceName::parse(&service), fields.text("name"));
     let message = sentence!("{name} renamed to {to}", name = name.bare(), to);
     let result = async {
-        let edit = services::rename(&name, to)?;
+        let edit = rename_and_copy::rename(&name, to)?;
         app.change_conf(&who, &cluster, fields.base()?, &message, |_| Ok(vec![edit])).await
     };
     let address = service_address(&cluster, &format!("service:{to}"));
@@ -67,7 +68,7 @@ pub(crate) async fn rename(
 
 /// `sent` is empty for a new form.
 fn copying(known: &WorkingConf, name: &ServiceName, sent: &Fields) -> Result<ShortForm, AppError> {
-    let groups = services::occupied(&known.document, name)?.into_iter().map(|resource| {
+    let groups = rename_and_copy::occupied(&known.document, name)?.into_iter().map(|resource| {
         let inputs = resource.attributes.iter().map(|(key, value)| {
             let id = format!("resource-{}-{key}", resource.place);
             Input::new(&id, key.as_str(), if sent.checked(&id) { sent.text(&id) } else { value })
@@ -112,8 +113,8 @@ pub(crate) async fn copy(
     }
     let message = sentence!("{name} copied to {to}", name = name.bare(), to);
     let result = async {
-        let copied = |current: &backend::app::conf::CurrentConf| {
-            services::copy(&current.loaded.document, &name, to, &values).map(|edit| vec![edit])
+        let copied = |current: &conf::CurrentConf| {
+            rename_and_copy::copy(&current.loaded.document, &name, to, &values).map(|edit| vec![edit])
         };
         app.change_conf(&who, &cluster, fields.base()?, &message, copied).await
     };

@@ -3,15 +3,15 @@
 use axum::extract::{Path, State};
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
-use shared::ids::{NodeName, ServiceName};
-use shared::status::Command;
+use model::ids::{NodeName, ServiceName};
+use model::status::Command;
 use views::services::effect::{Effect, EffectPage};
 
-use crate::http::consequences::{caution, failed_trials, of_request};
-use crate::http::forms::Fields;
-use crate::http::pages::{Page, at, cluster_shell, follow, render};
-use crate::http::parts::requests::{command_of, request_each};
-use crate::http::parts::services::service_address;
+use crate::http::health::consequences::{caution, failed_trials, of_request};
+use crate::http::layout::forms::Fields;
+use crate::http::layout::page::{Page, at, cluster_shell, follow, render};
+use crate::http::services::panels::service_address;
+use crate::http::services::request_verbs::{command_of, request_each};
 use crate::http::session::PostedForm;
 
 /// The command of a button.

@@ -1,20 +1,22 @@
 //! The tags of one service, and of several at once.
 
 use axum::extract::{Path, State};
-use backend::app::conf::CurrentConf;
-use backend::app::{App, AppError, Principal, tags};
+use backend::app::clusters::tags;
+use backend::app::configuration::conf::CurrentConf;
+use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
-use shared::ids::ServiceName;
-use shared::sentence;
-use views::form_errors::FormErrors;
-use views::short_form::{Input, ShortForm};
+use model::conf::services;
+use model::ids::ServiceName;
+use model::sentence;
+use views::components::form_errors::FormErrors;
+use views::components::short_form::{Input, ShortForm};
 
-use crate::http::conf::{WorkingConf, known};
-use crate::http::pages::{Page, at, render};
-use crate::http::parts::naming::page;
-use crate::http::parts::services::service_address;
+use crate::http::configuration::conf::{WorkingConf, known};
+use crate::http::layout::naming_form::page;
+use crate::http::layout::page::{Page, at, render};
+use crate::http::layout::submit::{NextPage, respond};
+use crate::http::services::panels::service_address;
 use crate::http::session::PostedForm;
-use crate::http::submit::{NextPage, respond};
 
 const HELP: &str = "Separate tags with commas. Operators who are limited to a tag can start, stop and move the \
     services that have it.";
@@ -40,7 +42,7 @@ pub(crate) async fn form(
 ) -> Page {
     let name = ServiceName::parse(&service);
     let service = known.conf.service(&name).ok_or(AppError::NoSuch { what: "service", name: service })?;
-    let form = of_one(&known.cluster, &name, &shared::conf::tags::write(&service.tags));
+    let form = of_one(&known.cluster, &name, &services::tags::write(&service.tags));
     render(&page(&app, who, &known, form, FormErrors::default()).await?)
 }
 
@@ -96,7 +98,7 @@ pub(crate) async fn change_several(
     }
     let message = sentence!("tags of several services changed");
     let result = async {
-        let (add, remove) = (tags::parse("add", fields.text("add"))?, shared::conf::tags::read(fields.text("remove")));
+        let (add, remove) = (tags::parse("add", fields.text("add"))?, services::tags::read(fields.text("remove")));
         let edits = |current: &CurrentConf| tags::change(current, &services, &add, &remove);
         app.change_conf(&who, &cluster, fields.base()?, &message, edits).await
     };

@@ -4,18 +4,18 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
 use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::Command;
-use views::confirm::ConfirmPage;
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
+use model::sentence::Text;
+use model::status::Command;
+use views::components::confirm::ConfirmPage;
 use views::services::templates::ServiceLoginPage;
 
-use crate::http::consequences::failed_trials;
-use crate::http::pages::{Page, form_shell, render};
-use crate::http::parts::services::service_address;
-use crate::http::parts::tasks::task_shell;
+use crate::http::health::consequences::failed_trials;
+use crate::http::layout::page::{Page, form_shell, render};
+use crate::http::services::panels::service_address;
 use crate::http::session::PostedForm;
+use crate::http::tasks::panels::task_shell;
 
 pub(crate) async fn login(State(app): State<App>, who: Principal, Path(task): Path<String>) -> Page {
     let login = app.service_login(&who, &task).await?;

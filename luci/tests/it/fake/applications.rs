@@ -12,11 +12,11 @@ use management::setup::applications::{
 use management::setup::folders::{BackingSpace, Contents, DataState, FolderData, FolderFacts, FolderStep};
 use management::setup::storage::{NodeStorage, drbd};
 use management::wire::api::{StorageStepResult, path};
+use model::conf::services::compose::Application;
+use model::conf::services::prerequisites::Prerequisite;
+use model::conf::types::Service;
+use model::status::{FolderCopy, FolderReport, FolderStatus};
 use serde_json::json;
-use shared::conf::compose::Application;
-use shared::conf::model::Service;
-use shared::conf::prerequisite::Prerequisite;
-use shared::status::{FolderCopy, FolderReport, FolderStatus};
 
 use super::{Server, World};
 
@@ -92,7 +92,7 @@ async fn folder_step(State(server): State<Server>, Json(step): Json<FolderStep>)
             _ => None,
         }
     });
-    Json(StorageStepResult { text: shared::sentence!("the data is ready").into() })
+    Json(StorageStepResult { text: model::sentence!("the data is ready").into() })
 }
 
 async fn project(State(server): State<Server>, Json(query): Json<ProjectQuery>) -> Json<ProjectFacts> {
@@ -108,7 +108,7 @@ async fn project(State(server): State<Server>, Json(query): Json<ProjectQuery>) 
 async fn application_step(Json(_): Json<ApplicationStep>) -> Json<ApplicationStepResult> {
     let images = [("web".to_owned(), "ba9876543210".to_owned())].into();
     Json(ApplicationStepResult {
-        text: shared::sentence!("the data is ready").into(),
+        text: model::sentence!("the data is ready").into(),
         images,
         ..ApplicationStepResult::default()
     })

@@ -11,9 +11,9 @@ use management::setup::databases::backups::{BackupWorkRequest, Catalog, Reposito
 use management::setup::databases::{Contents, CopyFacts, InstalledServer};
 use management::wire::api::StorageStepResult;
 use management::wire::api::path;
-use shared::conf::model::{Conf, Service};
-use shared::ids::{NodeName, Time};
-use shared::status::{
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeName, Time};
+use model::status::{
     BackupStatus, CopyFigures, CopyRole, CopyStatus, DatabaseStatus, Protection, RestorablePeriod, RestoreTest,
     StoredBackup,
 };
@@ -133,7 +133,7 @@ async fn inspect(State(server): State<Server>) -> Response {
 
 async fn set_aside(State(server): State<Server>) -> Json<StorageStepResult> {
     server.fake.change(|world| world.databases.set_aside.push(server.name.clone()));
-    Json(StorageStepResult { text: shared::sentence!("the data is ready").into() })
+    Json(StorageStepResult { text: model::sentence!("the data is ready").into() })
 }
 
 pub(super) fn status(world: &World, conf: Option<&Conf>, service: &Service) -> Option<Box<DatabaseStatus>> {

@@ -29,7 +29,7 @@ use base64::Engine as _;
 use calls::claims::{LeaseRequest, Leases};
 use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::PacemakerFiles;
-use management::judgement::diagnosis::{Diagnosis, Facts, diagnose};
+use management::health::diagnosis::{Diagnosis, Facts, diagnose};
 use management::setup::balancer::{KernelTable, NodeNetwork, TestedServer, read_table, trial_results};
 use management::setup::storage::{
     Disk, Inspection, InspectionRequest, Lockspace, MountPoint, NodeStorage, Session, Step, StepRequest, Volume,
@@ -44,28 +44,35 @@ use management::wire::api::{
 use management::wire::managers::{PairedManager, PairedManagers, Revocation};
 use management::wire::packages::{NodePackages, PackageUpdate, PackageUpdateState, UpdatePackages};
 use management::wire::servers::{self, InspectServer, ServerFacts, ServerStep};
-use rustls::DistinguishedName;
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
-use shared::agents::metadata::{AgentClass, in_language, parse};
-use shared::agents::packages::Distribution;
-use shared::conf::model::Conf;
-use shared::conf::{digest, load, sealed};
-use shared::ids::{BootId, NodeId, NodeName, ServiceName, Time};
-use shared::pauses::Pauses;
-use shared::placement::{NodeRating, RatingLevel, RatingReason};
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::{
+use model::agents::metadata::{AgentClass, in_language, parse};
+use model::agents::packages::Distribution;
+use model::conf::changes::renames;
+use model::conf::cluster::watchdog;
+use model::conf::secrets::sealed;
+use model::conf::services::client_checks;
+use model::conf::types::Conf;
+use model::conf::{digest, load};
+use model::detection::forecast;
+use model::detection::pauses::Pauses;
+use model::ids::{BootId, NodeId, NodeName, ServiceName, Time};
+use model::placement::why::{
+    Assumption, Explanation, NodeEligibility, NodeExplanation, PredictedChange, Prediction, Test,
+};
+use model::placement::{NodeRating, RatingLevel, RatingReason};
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::sentence;
+use model::sentence::Text;
+use model::status::failure_watch::{Source, Watch};
+use model::status::{
     ClientCheckState, ClientCheckStatus, ClusterStatus, Command, ConfInForce, Fact, FactKind, FactSeverity,
     FenceConfirmationKind, FenceOutcome, FenceProof, FenceVerdict, FencingStatus, Membership, NodeStatus, Outcome,
     Phase, Quorum, Reason, Refusal, Request as ClusterRequest, ResourceState, ResourceStatus, ServiceStatus,
-    StreamItem, StreamPosition, Subject,
+    StreamItem, StreamPosition, Subject, risks,
 };
-use shared::survival::{Fault, Survival, SurvivalQuery, WeakPoint, WeakPointCause};
-use shared::text::{ResultCode, ServiceState};
-use shared::watch::{Source, Watch};
-use shared::why::{Assumption, Explanation, NodeEligibility, NodeExplanation, PredictedChange, Prediction, Test};
+use model::survival::{Fault, Survival, SurvivalQuery, WeakPoint, WeakPointCause};
+use rustls::DistinguishedName;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
@@ -84,8 +91,8 @@ fn parsed(text: &str) -> Option<Arc<Conf>> {
 }
 
 /// Each text is hashed once: that is slow in an unoptimised build, and every report and status needs it.
-fn known_digest(text: &str) -> shared::ids::ConfDigest {
-    static KNOWN: Mutex<BTreeMap<String, shared::ids::ConfDigest>> = Mutex::new(BTreeMap::new());
+fn known_digest(text: &str) -> model::ids::ConfDigest {
+    static KNOWN: Mutex<BTreeMap<String, model::ids::ConfDigest>> = Mutex::new(BTreeMap::new());
     KNOWN.lock().expect("lock").entry(text.to_owned()).or_insert_with(|| digest(text)).clone()
 }
 
@@ -191,10 +198,10 @@ pub struct World {
     pub outcomes: BTreeMap<String, Outcome>,
     pub requests: Vec<ClusterRequest>,
     pub locked: bool,
-    pub evidence: Option<shared::status::ClusterEvidence>,
+    pub evidence: Option<model::status::ClusterEvidence>,
     /// Of every service.
-    pub service_evidence: Option<shared::status::ServiceEvidence>,
-    pub alarms: BTreeMap<String, Vec<shared::status::Alarm>>,
+    pub service_evidence: Option<model::status::ServiceEvidence>,
+    pub alarms: BTreeMap<String, Vec<model::status::Alarm>>,
     /// Reboot count per node.
     pub boots: BTreeMap<String, u32>,
     pub standby: BTreeSet<String>,
@@ -581,7 +588,7 @@ impl World {
                 steps.push(Fact { text: lost(node.as_str()), ..step });
                 let left = status.nodes.iter().filter(|other| other.online && other.name != *node).count();
                 if status.nodes.len() > 2 && 2 * left <= status.nodes.len() {
-                    let text = shared::sentence!("Quorum Dissolved: all services stop until enough nodes are back");
+                    let text = model::sentence!("Quorum Dissolved: all services stop until enough nodes are back");
                     let step = fact_of(Subject::Node(node.clone()), FactKind::QuorumLost, "");
                     steps.push(Fact { text: text.into(), ..step });
                 }
@@ -758,7 +765,7 @@ impl World {
 
 /// The client checks of a running service pass.
 fn client_check(
-    check: &shared::conf::client_check::ClientCheck,
+    check: &client_checks::ClientCheck,
     service: Option<&FakeService>,
     failed: Option<ClientCheckState>,
 ) -> ClientCheckStatus {
@@ -1081,13 +1088,13 @@ async fn storage(State(server): State<Server>) -> Response {
 }
 
 /// node3 has no watchdog.
-fn armed_watchdog(conf: &Conf, name: &NodeName) -> Option<shared::status::WatchdogStatus> {
+fn armed_watchdog(conf: &Conf, name: &NodeName) -> Option<model::status::WatchdogStatus> {
     let node = conf.node(name).filter(|_| name.as_str() != "node3")?;
-    Some(shared::status::WatchdogStatus {
+    Some(model::status::WatchdogStatus {
         device: "/dev/watchdog0".into(),
         driver: "iTCO_wdt".into(),
         timeout_ms: node.watchdog()?.timeout_s * 1000,
-        wait_ms: shared::conf::watchdog::wait_ms(conf, node)?,
+        wait_ms: watchdog::wait_ms(conf, node)?,
         reset_at: None,
     })
 }
@@ -1452,8 +1459,8 @@ async fn put_conf(State(server): State<Server>, Json(put): Json<PutConf>) -> Res
         for node in world.nodes.values_mut().filter(|node| node.running) {
             node.conf = Some(put.text.clone());
         }
-        let versions = shared::conf::load_view(&present).zip(shared::conf::load_view(&put.text));
-        for (old, new) in versions.iter().flat_map(|(before, after)| shared::conf::renames::between(before, after)) {
+        let versions = model::conf::load_view(&present).zip(model::conf::load_view(&put.text));
+        for (old, new) in versions.iter().flat_map(|(before, after)| renames::between(before, after)) {
             let known = world.services.remove(old.as_str());
             world.services.extend(known.map(|known| (new.to_string(), known)));
         }
@@ -1527,15 +1534,15 @@ async fn survival(State(server): State<Server>, Json(query): Json<SurvivalQuery>
             })
         });
         let points: Vec<WeakPoint> = points.collect();
-        found.forecasts.extend(shared::forecast::NodeFailure::ALL.into_iter().filter_map(|failure| {
+        found.forecasts.extend(forecast::NodeFailure::ALL.into_iter().filter_map(|failure| {
             let conf = conf.as_ref()?;
             let watchdog_wait_ms = node.watchdog.as_ref().map(|watchdog| watchdog.wait_ms);
-            let given = shared::forecast::ForecastContext { remaining: 2, delay_ms: 0, watchdog_wait_ms };
-            Some(shared::forecast::Forecast {
+            let given = forecast::ForecastContext { remaining: 2, delay_ms: 0, watchdog_wait_ms };
+            Some(forecast::Forecast {
                 node: node.name.clone(),
                 failure,
                 runs_services: running().any(|service| service.owner.as_ref() == Some(&node.name)),
-                recovery: shared::forecast::FencingTimes::estimate(conf, conf.node(&node.name)?, failure, given),
+                recovery: forecast::FencingTimes::estimate(conf, conf.node(&node.name)?, failure, given),
             })
         }));
         found.survived.extend(points.is_empty().then_some(failure));
@@ -1545,7 +1552,7 @@ async fn survival(State(server): State<Server>, Json(query): Json<SurvivalQuery>
     Json(found).into_response()
 }
 
-async fn accept_risk(State(server): State<Server>, Json(risk): Json<shared::risks::AcceptedRisk>) -> StatusCode {
+async fn accept_risk(State(server): State<Server>, Json(risk): Json<risks::AcceptedRisk>) -> StatusCode {
     server.fake.change(|world| {
         let accepted = &mut world.evidence.get_or_insert_default().accepted;
         accepted.retain(|known| known.key != risk.key);
@@ -1567,7 +1574,7 @@ async fn fail_service(State(server): State<Server>, Json(asked): Json<management
         world.fact(Subject::Service(service.clone()), FactKind::ResourceFailed, &format!("{service} is not running"));
         world.restart(&service, node.clone(), Reason::CheckFailed { node, resource: "script:server".into() });
     });
-    Json(shared::status::Answer::Accepted).into_response()
+    Json(model::status::Answer::Accepted).into_response()
 }
 
 async fn key(State(server): State<Server>) -> Response {

@@ -12,8 +12,8 @@ use management::wire::api::{FenceHardware, FileSystem, RunningTimes, path};
 use management::wire::bundle::{BundleFile, BundlePart};
 use management::wire::logs::{JournalRecord, LINES_MAX, LogEntry, LogLevel, LogQuery, NodeLog, Selection};
 use management::wire::usage::{LinkLatency, Load, NodeUsage};
-use shared::conf::load_view;
-use shared::status::FactSeverity;
+use model::conf::load_view;
+use model::status::FactSeverity;
 
 use super::{NodeState, Server, World, no_path};
 
@@ -42,7 +42,7 @@ async fn guests(Json(query): Json<GuestQuery>) -> Json<GuestList> {
     if !query.attributes.contains_key("ssl_insecure") {
         return Json(GuestList {
             guests: Vec::new(),
-            problem: Some(shared::sentence!("the certificate is not trusted")),
+            problem: Some(model::sentence!("the certificate is not trusted")),
         });
     }
     let guest = |n| Guest {

@@ -4,8 +4,7 @@ use std::fs;
 
 use backend::clock;
 use backend::repo::Repo;
-use backend::repo::audit::AuditFilter;
-use backend::repo::audit::NewAudit;
+use backend::repo::history::audit::{AuditFilter, NewAudit};
 use luci::audit_files::{FOLDER, move_before, move_old};
 
 async fn ids(repo: &Repo) -> Vec<i64> {

@@ -1,6 +1,6 @@
-//! Tests of `luci::http::login`.
+//! Tests of `luci::http::accounts::login`.
 
-use luci::http::login::local;
+use luci::http::accounts::login::local;
 
 #[test]
 fn login_redirects_only_to_local_paths() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use backend::app::checks::Checks;
+use backend::app::health::checks::Checks;
 use backend::watcher::Snapshot;
 use backend::watcher::StreamState;
 use luci::metrics::{MetricsInput, render};
@@ -13,7 +13,7 @@ const CONF: &str = r#"<cluster name="alpha" config_version="1"><clusternodes><cl
 
 #[test]
 fn metrics_are_present_while_status_is_unknown() {
-    let conf = shared::conf::load(CONF).conf.expect("a configuration");
+    let conf = model::conf::load(CONF).conf.expect("a configuration");
     let link = StreamState::Lost { since: 0, why: String::new() };
     let snapshot =
         Snapshot { status: None, status_at: None, link, nodes: Arc::default(), records: Arc::default(), revision: 0 };

@@ -1,7 +1,7 @@
-//! Tests of `luci::settings`.
+//! Tests of `luci::options`.
 
 use clap::Parser as _;
-use luci::settings::{Cli, Verb};
+use luci::options::{Cli, Verb};
 
 #[test]
 fn the_service_starts_the_server() {

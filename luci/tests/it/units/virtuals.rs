@@ -1,7 +1,7 @@
 //! Tests of `luci::http::resources::virtuals`.
 
 use luci::http::resources::virtuals::{BalancerFields, changed};
-use shared::conf::ldirectord::parse;
+use model::conf::services::ldirectord::parse;
 
 fn entered(config: &str, fields: &[(&str, &str)]) -> Result<String, String> {
     let fields: BalancerFields = fields.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();

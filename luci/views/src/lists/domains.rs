@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use askama::Template;
 use backend::language::{self, filters};
-use shared::conf::model::{Conf, Domain};
-use shared::ids::{DomainName, NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Text;
+use model::conf::types::{Conf, Domain};
+use model::ids::{DomainName, NodeName, ServiceName};
+use model::sentence;
+use model::sentence::Text;
 
 use super::row::{Breakpoint, Cell, Item, Row};
 use super::sources::{Sources, UNUSED};
 use super::{List, ListDescription, services};
 use crate::Shell;
-use crate::badge::{self, Badge, Kind};
-use crate::head::HeadPanel;
-use crate::preferred::{Move, moves};
+use crate::components::badge::{self, Badge, Kind};
+use crate::components::preferred::{Move, moves};
+use crate::layout::header::HeadPanel;
 use crate::resources::state::NOT_APPLIED;
 
 const SUBJECT: ListDescription = ListDescription {

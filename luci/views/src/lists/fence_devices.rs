@@ -1,22 +1,22 @@
 //! The list of fence devices.
 
 use askama::Template;
-use backend::app::fence_tests::{MethodStanding, MethodTestStatus};
+use backend::app::fencing::fence_tests::{MethodStanding, MethodTestStatus};
 use backend::language::{self, filters};
-use backend::repo::users::Role;
-use shared::conf::model::{Conf, FenceDevice, Node};
-use shared::ids::NodeName;
+use backend::repo::accounts::users::Role;
+use model::conf::types::{Conf, FenceDevice, Node};
+use model::ids::NodeName;
 
 use super::row::{Breakpoint, Cell, Item, Link, Row};
 use super::sources::{Sources, UNUSED};
 use super::{List, ListDescription};
 use crate::Shell;
-use crate::badge::{Badge, Kind};
-use crate::fence_devices::agents::agent_title;
-use crate::fence_tests::{StandingsPanel, standing_badge};
-use crate::head::HeadPanel;
+use crate::components::badge::{Badge, Kind};
+use crate::fencing::fence_devices::agents::agent_title;
+use crate::fencing::fence_tests::{StandingsPanel, standing_badge};
+use crate::layout::header::HeadPanel;
+use crate::layout::sidebar::failing_devices;
 use crate::resources::state::NOT_APPLIED;
-use crate::side::failing_devices;
 
 const SUBJECT: ListDescription = ListDescription {
     tab: "fence-devices",

@@ -12,7 +12,7 @@ pub mod sources;
 use askama::Template;
 use backend::language::filters;
 
-use crate::matrix::digest;
+use crate::overview::matrix::digest;
 use row::Row;
 use sources::Sources;
 

@@ -2,21 +2,21 @@
 
 use askama::Template;
 use backend::language::{self, filters};
+use backend::repo::accounts::users::Role;
 use backend::repo::nodes::Node;
-use backend::repo::users::Role;
 use backend::url::part;
-use management::judgement::health::Problem;
-use shared::ids::{NodeName, ServiceName};
+use management::health::Problem;
+use model::ids::{NodeName, ServiceName};
 
 use super::row::{Breakpoint, Button, Buttons, Cell, Link, Row};
 use super::sources::Sources;
 use super::{List, ListDescription};
 use crate::Shell;
-use crate::connectivity::ConnectivityPanel;
-use crate::head::HeadPanel;
-use crate::nodes::{NodeLine, line};
-use crate::side::is_failure_of_nodes;
-use crate::usage::UsagePanel;
+use crate::layout::header::HeadPanel;
+use crate::layout::sidebar::is_failure_of_nodes;
+use crate::nodes::connectivity::ConnectivityPanel;
+use crate::nodes::pages::{NodeLine, line};
+use crate::nodes::usage::UsagePanel;
 
 const SUBJECT: ListDescription = ListDescription {
     tab: "nodes",

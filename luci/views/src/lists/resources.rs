@@ -6,17 +6,17 @@ use askama::Template;
 use backend::language::{self, filters};
 use backend::url::part;
 use management::formats::secret_marks::is_secret;
-use shared::conf::Document;
-use shared::conf::model::GlobalResource;
-use shared::ids::ServiceName;
-use shared::status::ResourceState;
+use model::conf::Document;
+use model::conf::types::GlobalResource;
+use model::ids::ServiceName;
+use model::status::ResourceState;
 
 use super::row::{Breakpoint, Cell, Item, Row};
 use super::sources::{DOWN, Sources, UNUSED};
 use super::{List, ListDescription};
 use crate::Shell;
-use crate::badge::{self, Badge, Kind};
-use crate::head::HeadPanel;
+use crate::components::badge::{self, Badge, Kind};
+use crate::layout::header::HeadPanel;
 use crate::resources::kinds::kind_title;
 use crate::resources::state::{NOT_APPLIED, States};
 

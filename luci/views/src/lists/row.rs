@@ -3,9 +3,9 @@
 use askama::Template;
 use backend::language::{self, filters};
 use backend::url::part;
-use shared::sentence::Text;
+use model::sentence::Text;
 
-use crate::badge::{Badge, Kind};
+use crate::components::badge::{Badge, Kind};
 
 /// A cell counts the further items.
 const ITEMS_SHOWN: usize = 3;

@@ -3,27 +3,27 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
-use backend::app::tags;
+use backend::app::clusters::tags;
 use backend::language::{self, filters};
 use backend::url::part;
-use management::judgement::health::{Problem, why};
-use shared::conf::model::Service;
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::{ResourceState, ServiceStatus};
-use shared::text::ServiceState;
-use shared::tree::start_order;
+use management::health::{Problem, why};
+use model::conf::services::start_order::start_order;
+use model::conf::types::Service;
+use model::ids::{NodeName, ServiceName};
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::sentence::Text;
+use model::status::{ResourceState, ServiceStatus};
 
 use super::row::{Breakpoint, Button, Buttons, Cell, Item, Row};
 use super::sources::Sources;
 use super::{List, ListDescription};
 use crate::Shell;
-use crate::badge::{self, Kind};
-use crate::head::HeadPanel;
-use crate::named::{NameOrLabel, bare};
-use crate::offers::Offers;
-use crate::service_type::{addresses, service_type};
+use crate::components::badge::{self, Kind};
+use crate::components::named::{NameOrLabel, bare};
+use crate::components::offers::Offers;
+use crate::layout::header::HeadPanel;
+use crate::resources::service_type::{addresses, service_type};
 use crate::services::{flags, owner_text};
 
 const SUBJECT: ListDescription = ListDescription {

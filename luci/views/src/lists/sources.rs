@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use backend::app::Principal;
-use backend::repo::users::Role;
+use backend::repo::accounts::users::Role;
 use backend::url::part;
 use backend::watcher::Snapshot;
-use management::judgement::health::{Health, Problem};
-use shared::conf::model::Conf;
-use shared::ids::{DomainName, NodeName, ServiceName};
-use shared::status::ServiceStatus;
+use management::health::{Health, Problem};
+use model::conf::types::Conf;
+use model::ids::{DomainName, NodeName, ServiceName};
+use model::status::ServiceStatus;
 
 use super::row::{Item, Row};
-use crate::badge::{self, Badge, Kind};
-use crate::named::bare;
-use crate::nodes::node_badge;
+use crate::components::badge::{self, Badge, Kind};
+use crate::components::named::bare;
+use crate::nodes::pages::node_badge;
 use crate::resources::state::NOT_APPLIED;
 
 pub(super) const UNUSED: Badge = Badge { kind: Kind::Off, word: "unused" };

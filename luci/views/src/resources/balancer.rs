@@ -4,16 +4,16 @@
 use std::collections::BTreeMap;
 
 use askama::Template;
-use backend::app::balancers::{BalancerReport, NodeTest};
+use backend::app::resources::balancers::{BalancerReport, NodeTest};
 use backend::language::filters;
 use management::setup::balancer::{
     BalancerState, LiveServer, NetworkFacts, RealServerState, Requirement, RequirementState, TestedServer, checklist,
 };
-use shared::conf::ldirectord::VirtualService;
+use model::conf::services::ldirectord::VirtualService;
 
 use super::ResourcePage;
-use crate::badge::{Badge, Kind, UNKNOWN};
-use crate::fields::Field;
+use crate::components::badge::{Badge, Kind, UNKNOWN};
+use crate::components::fields::Field;
 
 /// Where the load balancer runs, and virtual services without a server.
 #[derive(Debug, Template)]

@@ -1,7 +1,7 @@
 //! The choice of a resource: the usual types, then the other types and the installed agents by subject.
 
 use askama::Template;
-use backend::app::agents::AgentChoice;
+use backend::app::resources::agents::AgentChoice;
 use backend::language::{filters, plain_told};
 use backend::url::part;
 

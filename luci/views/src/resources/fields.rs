@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
-use shared::agents::kinds::Attribute;
-use shared::conf::edit::Attributes;
-use shared::conf::elements::Values;
-use shared::conf::overlap;
+use model::agents::kinds::Attribute;
+use model::conf::edit::Attributes;
+use model::conf::elements::Values;
+use model::conf::services::overlap;
 
-use crate::fields::{Field, Widget, field};
+use crate::components::fields::{Field, Widget, field};
 
 /// Labels of attributes whose name alone is not clear enough.
 const LABELS: &[(&str, &str)] = &[

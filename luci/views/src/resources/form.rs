@@ -2,15 +2,15 @@
 //! help of the current agent. Other agents use their own metadata. Also contains the timeouts and intervals of a
 //! resource's actions. Pure functions from type, schema and attributes to fields.
 
-use shared::agents::kinds::{Attribute, AttributeMapping, Inheritance, ResourceKind, Runs};
-use shared::agents::mapping;
-use shared::agents::metadata::{AgentSchema, Parameter, ParameterType};
-use shared::conf::edit::Attributes;
-use shared::sentence;
+use model::agents::kinds::{Attribute, AttributeMapping, Inheritance, ResourceKind, Runs};
+use model::agents::mapping;
+use model::agents::metadata::{AgentSchema, Parameter, ParameterType};
+use model::conf::edit::Attributes;
+use model::sentence;
 
 use super::fields::{ISOLATION, has_label, resource_field};
-use crate::fields::{AttributeForm, Field, FieldDefinition, Widget, extras, field};
-use crate::schema_form::{FormSection, SchemaFormInput, language_of_agents};
+use crate::components::fields::{self, AttributeForm, Field, FieldDefinition, Widget, extras, field};
+use crate::components::schema_form::{FormSection, SchemaFormInput, language_of_agents};
 
 /// Attributes that are not passed to the agent: rgmanager or the engine uses them, or child resources inherit them.
 const OURS: &[&str] = &["monitor_link", "self_fence", "fsid", "path", "device", "name"];
@@ -142,7 +142,7 @@ fn by_agent(
         label: if named { ours.label } else { agents.label },
         label_lang: if named { None } else { agents.label_lang },
         // The shorter help text from luci replaces the agent's.
-        words: if ours.help.is_empty() { agents.words } else { crate::fields::AgentText::default() },
+        words: if ours.help.is_empty() { agents.words } else { fields::AgentText::default() },
         help: ours.help,
         placeholder: if agents.placeholder.is_empty() { ours.placeholder } else { agents.placeholder },
         required: ours.required,

@@ -1,15 +1,15 @@
 //! The types of resources, and the page to choose one.
 
 use askama::Template;
-use backend::app::agents::AgentChoice;
+use backend::app::resources::agents::AgentChoice;
 use backend::language::filters;
-use shared::agents::kinds::Runs;
-use shared::agents::mapping;
-use shared::sentence::Text;
+use model::agents::kinds::Runs;
+use model::agents::mapping;
+use model::sentence::Text;
 
 use super::catalogue::Catalogue;
 use crate::Shell;
-use crate::head::HeadPanel;
+use crate::layout::header::HeadPanel;
 
 /// A resource type that can be added.
 #[derive(Debug, Clone)]

@@ -6,19 +6,20 @@ pub mod fields;
 pub mod form;
 pub mod kinds;
 pub mod proposals;
+pub mod service_type;
 pub mod state;
 pub mod tree;
 
 use askama::Template;
-use shared::conf::ldirectord::VirtualService;
-use shared::sentence::Text;
-use shared::text::ocf_meaning;
+use model::conf::services::ldirectord::VirtualService;
+use model::rhel6_text::ocf_meaning;
+use model::sentence::Text;
 
 use super::Shell;
-use super::badge::{Badge, Kind};
-use super::fields::{AgentText, AttributeForm, Field};
-use super::form_errors::FormErrors;
-use super::head::HeadPanel;
+use super::components::badge::{Badge, Kind};
+use super::components::fields::{AgentText, AttributeForm, Field};
+use super::components::form_errors::FormErrors;
+use super::layout::header::HeadPanel;
 use backend::app::resources::{AgentValidation, ValidationStatus};
 use backend::language::filters;
 use balancer::{BalancerForm, BalancerView, TestPanel};
@@ -61,7 +62,7 @@ impl CheckedPanel {
             ValidationStatus::Refused => (
                 Kind::Bad,
                 "refused",
-                shared::sentence!("The agent rejects these settings: {meaning}.", meaning = ocf_meaning(code)).into(),
+                model::sentence!("The agent rejects these settings: {meaning}.", meaning = ocf_meaning(code)).into(),
             ),
         };
         let silent = words.nodes(ValidationStatus::Silent).join(", ");

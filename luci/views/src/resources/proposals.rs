@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use backend::app::known_storage::StorageNode;
+use backend::app::storage::reports::StorageNode;
 use management::setup::storage::{VolumeGroup, size_text};
 use management::wire::servers::Inventory;
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Text;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Text;
 
-use crate::fields::{AttributeForm, Widget};
+use crate::components::fields::{AttributeForm, Widget};
 
 /// The types with proposals from the inventories, and those with proposals from the storage.
 pub const FROM_INVENTORY: [&str; 3] = ["ip", "script", "systemd"];

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
 use backend::watcher::Snapshot;
-use shared::conf::model::{Conf, Resource};
-use shared::ids::ServiceName;
-use shared::status::ResourceState;
-use shared::text::ServiceState;
+use model::conf::types::{Conf, Resource};
+use model::ids::ServiceName;
+use model::rhel6_text::ServiceState;
+use model::status::ResourceState;
 
-use crate::badge::{self, Badge, Kind};
+use crate::components::badge::{self, Badge, Kind};
 
 /// The resource exists only in a draft.
 pub const NOT_APPLIED: Badge = Badge { kind: Kind::Off, word: "not applied yet" };

@@ -6,17 +6,17 @@ use askama::Template;
 use backend::app::resources::{agent_of, tree};
 use backend::language::filters;
 use management::formats::secret_marks::holds_secret;
-use shared::conf::edit::ResourceSpec;
-use shared::conf::model::{Isolation, Resource};
-use shared::conf::view::{Names, unique_name};
-use shared::ids::ResourceName;
-use shared::sentence::Text;
-use shared::tree::child_start_order;
+use model::conf::edit::ResourceSpec;
+use model::conf::services::start_order::child_start_order;
+use model::conf::types::{Isolation, Resource};
+use model::conf::view::{Names, unique_name};
+use model::ids::ResourceName;
+use model::sentence::Text;
 
 use super::kinds::kind_title;
 use super::state::{StatePart, States};
 use crate::Shell;
-use crate::head::HeadPanel;
+use crate::layout::header::HeadPanel;
 
 /// A resource in the tree of a service.
 #[derive(Debug, Clone)]

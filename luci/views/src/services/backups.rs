@@ -3,23 +3,23 @@
 use askama::Template;
 use backend::app::Principal;
 use backend::language::filters;
-use backend::repo::users::Role;
-use management::setup::databases::backups::{BackupEntries, RestoreEntries, words};
-use management::setup::databases::words::{bytes_text, delay_text};
-use shared::conf::backup::Backup;
-use shared::conf::database::{Database, DatabaseKind};
-use shared::conf::model::Node;
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::{BackupStatus, DatabaseStatus, RestoreTest};
+use backend::repo::accounts::users::Role;
+use management::setup::databases::backups::{BackupEntries, RestoreEntries, state_text};
+use management::setup::databases::state_text::{bytes_text, delay_text};
+use model::conf::services::backups::Backup;
+use model::conf::services::databases::{Database, DatabaseKind};
+use model::conf::types::Node;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Text;
+use model::status::{BackupStatus, DatabaseStatus, RestoreTest};
 
 use super::databases::{ReviewPart, field};
 use crate::Shell;
-use crate::badge::{Badge, Kind};
-use crate::fields::{Field, Widget};
-use crate::form_errors::FormErrors;
-use crate::head::HeadPanel;
+use crate::components::badge::{Badge, Kind};
+use crate::components::fields::{Field, Widget};
+use crate::components::form_errors::FormErrors;
+use crate::layout::header::HeadPanel;
 
 /// A line of the card.
 #[derive(Debug)]
@@ -69,11 +69,11 @@ fn faults(status: &BackupStatus) -> Vec<Text> {
 }
 
 fn test_result((node, test): (&NodeName, &RestoreTest)) -> Text {
-    let (at, took) = (words::time(test.at), delay_text(test.duration_ms.saturating_mul(1000)));
+    let (at, took) = (state_text::time(test.at), delay_text(test.duration_ms.saturating_mul(1000)));
     if test.failure.is_some() {
         return sentence!("failed on {node} at {at}", node, at).into();
     }
-    let commit = test.last_commit.map(|at| Text::from(sentence!("last commit {at}", at = words::time(at))));
+    let commit = test.last_commit.map(|at| Text::from(sentence!("last commit {at}", at = state_text::time(at))));
     Text::clauses(
         [sentence!("passed on {node} at {at} (took {took})", node, at, took).into()]
             .into_iter()
@@ -87,14 +87,16 @@ fn facts(backup: &Backup, database: &DatabaseStatus) -> Vec<Fact> {
     let read = status.filter(|status| status.checked.is_some());
     let last = read
         .and_then(|status| status.last.as_ref())
-        .map(|last| Text::list([Text::from(words::time(last.finished)), bytes_text(last.size_bytes).into()]));
+        .map(|last| Text::list([Text::from(state_text::time(last.finished)), bytes_text(last.size_bytes).into()]));
     let next = status.filter(|_| database.primary.is_some()).and_then(|status| match status.running_since {
         Some(_) => Some(sentence!("{percent} % copied", percent = status.percent.unwrap_or(0)).into()),
-        None => status.next.map(|at| words::time(at).into()),
+        None => status.next.map(|at| state_text::time(at).into()),
     });
-    let periods = words::restorable(database).unwrap_or_else(|| "waiting for status from the cluster".into());
-    let open =
-        database.copies.iter().find_map(|it| Some(words::open_restore(&it.node, it.figures.open_restore.as_ref()?)));
+    let periods = state_text::restorable(database).unwrap_or_else(|| "waiting for status from the cluster".into());
+    let open = database
+        .copies
+        .iter()
+        .find_map(|it| Some(state_text::open_restore(&it.node, it.figures.open_restore.as_ref()?)));
     let schedule =
         sentence!("{schedule}; kept for {days} d", schedule = backup.schedule.to_string(), days = backup.keep_days);
     let all = [

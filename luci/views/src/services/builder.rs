@@ -1,17 +1,17 @@
 //! The page on which a service group is built: its name, its failover domain and its resources.
 
 use askama::Template;
-use backend::app::templates::ProgramPresence;
+use backend::app::services::templates::ProgramPresence;
 use backend::language::filters;
-use shared::sentence::Text;
+use model::sentence::Text;
 
 use super::form::ServiceForm;
 use super::tiles::KindTile;
 use crate::Shell;
-use crate::domain_node::DomainNode;
-use crate::fields::Field;
-use crate::form_errors::FormErrors;
-use crate::head::HeadPanel;
+use crate::components::domain_node::DomainNode;
+use crate::components::fields::Field;
+use crate::components::form_errors::FormErrors;
+use crate::layout::header::HeadPanel;
 use crate::resources::catalogue::Catalogue;
 
 /// The value of the field `domain` that creates one.

@@ -2,17 +2,18 @@
 
 use askama::Template;
 use backend::language::filters;
-use shared::conf::client_check::{CheckKind, defaults, suggested_kind};
-use shared::conf::edit::Attributes;
-use shared::conf::elements::CLIENT_CHECK;
-use shared::conf::model::{Resource, Service};
-use shared::sentence::Text;
-use shared::status::{ClientCheckState, ClientCheckStatus, ProbeStatus};
+use model::conf::edit::Attributes;
+use model::conf::elements::CLIENT_CHECK;
+use model::conf::services::client_checks::{CheckKind, defaults, suggested_kind};
+use model::conf::services::probe_port;
+use model::conf::types::{Resource, Service};
+use model::sentence::Text;
+use model::status::{ClientCheckState, ClientCheckStatus, ProbeStatus};
 
-use crate::badge::{Badge, Kind};
-use crate::fields::{Field, FieldDefinition, Widget, field};
-use crate::form_errors::FormErrors;
-use crate::head::HeadPanel;
+use crate::components::badge::{Badge, Kind};
+use crate::components::fields::{Field, FieldDefinition, Widget, field};
+use crate::components::form_errors::FormErrors;
+use crate::layout::header::HeadPanel;
 use crate::{Shell, time};
 
 /// The result of a check.
@@ -163,7 +164,7 @@ pub fn form_fields(kind: CheckKind, attributes: &Attributes, tree: &[Resource]) 
         };
         let is_required = match kind {
             CheckKind::Program => row.name == "program",
-            _ if row.name == "address" && shared::conf::probe::port(tree).is_some() => false,
+            _ if row.name == "address" && probe_port::port(tree).is_some() => false,
             _ => matches!(row.name, "address" | "port") && placeholder.is_empty(),
         };
         let mut field = field(LABELS, row.name, attributes, is_required);

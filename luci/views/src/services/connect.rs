@@ -6,12 +6,13 @@ use askama::Template;
 use backend::language::filters;
 use management::formats::commands;
 use management::setup::databases::edits;
-use shared::agents::footprint::{FootprintItem, things};
-use shared::conf::database::{Database, DatabaseKind};
-use shared::conf::model::{Conf, Service};
-use shared::conf::sealed::referred;
-use shared::ids::ServiceName;
-use shared::tree::start_order;
+use model::agents::footprint::{FootprintItem, things};
+use model::conf::secrets::sealed::referred;
+use model::conf::services::databases::{Database, DatabaseKind};
+use model::conf::services::probe_port;
+use model::conf::services::start_order::start_order;
+use model::conf::types::{Conf, Service};
+use model::ids::ServiceName;
 
 /// Contains no password.
 #[derive(Debug, Template)]
@@ -55,7 +56,7 @@ impl ConnectCard {
         let (service, database, offer) = edits::find(conf, name).ok()?;
         let (own, user) = (address(service), database.attribute("user").filter(|_| offer.has_user));
         let secret = database.attribute("user_password").and_then(referred);
-        let probe_port = shared::conf::probe::port(&service.tree);
+        let probe_port = probe_port::port(&service.tree);
         (own.is_some() || probe_port.is_some()).then(|| Self {
             probe_port,
             address: own,

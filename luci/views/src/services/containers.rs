@@ -3,12 +3,12 @@
 use askama::Template;
 use backend::language::filters;
 use management::setup::applications::ContainerStatus;
-use shared::ids::NodeName;
-use shared::sentence::Text;
+use model::ids::NodeName;
+use model::sentence::Text;
 
 use crate::Shell;
-use crate::badge::{Badge, Kind};
-use crate::head::HeadPanel;
+use crate::components::badge::{Badge, Kind};
+use crate::layout::header::HeadPanel;
 
 /// Updated live.
 #[derive(Debug, Template)]

@@ -2,26 +2,26 @@
 
 use askama::Template;
 use backend::app::Principal;
-use backend::app::databases::digest;
+use backend::app::services::databases::digest;
 use backend::language::filters;
-use backend::repo::users::Role;
+use backend::repo::accounts::users::Role;
 use backend::url::{encode, part};
-use management::judgement::checks::Severity;
-use management::setup::databases::{Offer, words};
+use management::health::checks::Severity;
+use management::setup::databases::{Offer, state_text};
 use management::setup::review::Review;
-use shared::conf::database::{DatabaseKind, ReplicationMode};
-use shared::conf::model::Conf;
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::{CopyRole, CopyStatus, DatabaseStatus, Protection};
+use model::conf::services::databases::{DatabaseKind, ReplicationMode};
+use model::conf::types::Conf;
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
+use model::sentence::Text;
+use model::status::{CopyRole, CopyStatus, DatabaseStatus, Protection};
 
 use super::backups::BackupsCard;
 use super::connect::ConnectCard;
-use crate::badge::{Badge, Kind};
-use crate::fields::{Field, Widget};
-use crate::form_errors::FormErrors;
-use crate::head::HeadPanel;
+use crate::components::badge::{Badge, Kind};
+use crate::components::fields::{Field, Widget};
+use crate::components::form_errors::FormErrors;
+use crate::layout::header::HeadPanel;
 use crate::{Shell, time};
 
 /// An entry in the menu of a copy.
@@ -76,7 +76,7 @@ fn badge(role: CopyRole) -> Badge {
         CopyRole::NeedsDiscard | CopyRole::Failed => Kind::Bad,
         CopyRole::Stopped | CopyRole::Offline => Kind::Off,
     };
-    Badge { kind, word: words::label(role) }
+    Badge { kind, word: state_text::label(role) }
 }
 
 /// What is known about the last commit of a copy.
@@ -87,7 +87,7 @@ pub fn last_commit(copy: &CopyStatus) -> Option<Text> {
 
 fn lines(database: &DatabaseStatus, copy: &CopyStatus) -> Vec<Text> {
     // The delay stands on the line from the primary.
-    let mut lines = words::details(&CopyStatus { lag_us: None, ..copy.clone() });
+    let mut lines = state_text::details(&CopyStatus { lag_us: None, ..copy.clone() });
     match &database.primary {
         Some(primary) if copy.can_take_over && copy.node != *primary => {
             lines.push(sentence!("can take over if {primary} fails", primary).into());
@@ -127,8 +127,8 @@ impl CopiesCard {
                 node: copy.node.clone(),
                 badge: badge(copy.role),
                 lines: lines(database, copy),
-                percent: words::percent_copied(copy),
-                lag: copy.lag_us.map(words::delay_text).unwrap_or_default(),
+                percent: state_text::percent_copied(copy),
+                lag: copy.lag_us.map(state_text::delay_text).unwrap_or_default(),
                 is_linked: matches!(copy.role, CopyRole::Streaming | CopyRole::CatchingUp),
                 actions: offered.collect(),
             }
@@ -143,7 +143,7 @@ impl CopiesCard {
                 Protection::NoPrimary if database.waits_for.is_none() => "off",
                 Protection::CommitsWait | Protection::NoPrimary => "bad",
             },
-            protection: sentence!("{^text}.", text = words::protection(database)).into(),
+            protection: sentence!("{^text}.", text = state_text::protection(database)).into(),
             primary: database.copies.iter().find(is_primary).map(card),
             others: database.copies.iter().filter(|copy| !is_primary(copy)).map(card).collect(),
             can_accept_loss: database.can_accept_loss,

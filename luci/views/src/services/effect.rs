@@ -2,9 +2,9 @@
 
 use askama::Template;
 use backend::language::filters;
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::Command;
+use model::sentence;
+use model::sentence::Text;
+use model::status::Command;
 
 use crate::Shell;
 

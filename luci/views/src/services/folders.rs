@@ -2,13 +2,13 @@
 
 use askama::Template;
 use backend::language::filters;
-use management::setup::folders::words;
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::{FolderCopy, FolderProtection, FolderState, FolderStatus};
+use management::setup::folders::state_text;
+use model::sentence;
+use model::sentence::Text;
+use model::status::{FolderCopy, FolderProtection, FolderState, FolderStatus};
 
 use super::databases::CopyCard;
-use crate::badge::{Badge, Kind};
+use crate::components::badge::{Badge, Kind};
 
 /// Part of the service's live panel.
 #[derive(Debug, Template)]
@@ -35,9 +35,9 @@ fn card(FolderCopy { node, report }: &FolderCopy) -> CopyCard {
     };
     CopyCard {
         node: node.clone(),
-        badge: Badge { kind, word: words::label(report) },
-        lines: words::detail(report).into_iter().collect(),
-        percent: words::percent_copied(report),
+        badge: Badge { kind, word: state_text::label(report) },
+        lines: state_text::detail(report).into_iter().collect(),
+        percent: state_text::percent_copied(report),
         lag: String::new(),
         is_linked: matches!(report.state, FolderState::InSync | FolderState::Copying),
         actions: Vec::new(),
@@ -56,7 +56,7 @@ impl FolderCard {
                 FolderProtection::NoCopy => "bad",
                 FolderProtection::Unknown => "off",
             },
-            protection: sentence!("{^text}.", text = words::protection(folder)).into(),
+            protection: sentence!("{^text}.", text = state_text::protection(folder)).into(),
             primary: primary.map(card),
             others: folder.copies.iter().filter(|copy| Some(*copy) != primary).map(card).collect(),
             path: path.to_owned(),

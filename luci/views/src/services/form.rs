@@ -2,12 +2,12 @@
 
 use askama::Template;
 use backend::language::filters;
-use shared::conf::edit::Attributes;
-use shared::conf::model::{Conf, Recovery, Service};
+use model::conf::edit::Attributes;
+use model::conf::types::{Conf, Recovery, Service};
 
 use crate::Shell;
-use crate::form_errors::FormErrors;
-use crate::head::HeadPanel;
+use crate::components::form_errors::FormErrors;
+use crate::layout::header::HeadPanel;
 
 /// Fields of a service.
 #[derive(Debug, Clone)]

@@ -16,27 +16,27 @@ pub mod tiles;
 pub mod uptime;
 
 use askama::Template;
-use management::judgement::health::why;
-use shared::conf::model::Conf;
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::{ResourceState, ServiceStatus};
-use shared::text::ServiceState;
+use management::health::why;
+use model::conf::types::Conf;
+use model::ids::{NodeName, ServiceName};
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::sentence::Text;
+use model::status::{ResourceState, ServiceStatus};
 
-use super::badge::{self, Badge};
-use super::events::EventsPanel;
-use super::form_errors::FormErrors;
-use super::head::HeadPanel;
-use super::named::NameOrLabel;
-use super::offers::{Occupancy, Offers};
-use super::requests::RequestsPanel;
+use super::components::badge::{self, Badge};
+use super::components::form_errors::FormErrors;
+use super::components::named::NameOrLabel;
+use super::components::offers::{Occupancy, Offers};
+use super::history::events::EventsPanel;
+use super::history::requests::RequestsPanel;
+use super::layout::header::HeadPanel;
 use super::resources::kinds::kind_title;
 use super::resources::tree::{ResourceNode, ResourceTree};
 use super::{Shell, time};
 use backend::app::Principal;
 use backend::language::{Translatable, filters};
-use backend::repo::users::Role;
+use backend::repo::accounts::users::Role;
 use backend::url::part;
 use backend::watcher::Snapshot;
 use client_checks::{CheckList, CheckResult};
@@ -207,7 +207,7 @@ impl ServicePanel {
 }
 
 /// An outage can begin before the cluster changes the state.
-fn state_since(status: &ServiceStatus, snapshot: &Snapshot) -> Option<shared::ids::Time> {
+fn state_since(status: &ServiceStatus, snapshot: &Snapshot) -> Option<model::ids::Time> {
     let failing = status.checks.iter().filter_map(|check| check.since).min();
     snapshot.records.failures.get(status.name.as_str()).copied().or(failing).or(status.last_transition)
 }

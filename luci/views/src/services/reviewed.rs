@@ -3,18 +3,18 @@
 
 use askama::Template;
 use backend::language::filters;
-use shared::conf::compose::Application;
-use shared::conf::model::Conf;
-use shared::conf::service_files::write_paths;
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Text;
+use model::conf::services::compose::Application;
+use model::conf::services::service_files::write_paths;
+use model::conf::types::Conf;
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
+use model::sentence::Text;
 
 use super::databases::{ReviewPart, field};
 use crate::Shell;
-use crate::fields::{Field, Widget};
-use crate::form_errors::FormErrors;
-use crate::head::HeadPanel;
+use crate::components::fields::{Field, Widget};
+use crate::components::form_errors::FormErrors;
+use crate::layout::header::HeadPanel;
 
 const DATA: &[(&str, &str)] =
     &[("replicated", "Replicated between two nodes"), ("shared", "On a file system that all nodes mount")];

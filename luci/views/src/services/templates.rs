@@ -1,18 +1,18 @@
 //! The form of a service template with the review of the nodes, and the page with a generated password.
 
 use askama::Template;
-use backend::app::templates::{Review, RunningServers, ServiceLogin, ServiceTemplate};
+use backend::app::services::templates::{Review, RunningServers, ServiceLogin, ServiceTemplate};
 use backend::language::filters;
-use management::judgement::checks::Severity;
+use management::health::checks::Severity;
 use management::setup::storage::size_text;
-use shared::agents::mapping;
-use shared::conf::edit::Attributes;
-use shared::sentence::Text;
+use model::agents::mapping;
+use model::conf::edit::Attributes;
+use model::sentence::Text;
 
 use crate::Shell;
-use crate::fields::{Field, Widget};
-use crate::form_errors::FormErrors;
-use crate::head::HeadPanel;
+use crate::components::fields::{Field, Widget};
+use crate::components::form_errors::FormErrors;
+use crate::layout::header::HeadPanel;
 use crate::resources::fields::resource_field;
 
 /// The entries of a template: the field of `ServiceFromTemplate`, the name in the form without `a-`, and the type of

@@ -1,6 +1,6 @@
 //! The kinds of service that *Create* offers, one tile each.
 
-use backend::app::templates::ServiceTemplate;
+use backend::app::services::templates::ServiceTemplate;
 use management::setup::databases::{OFFERS, Offer};
 
 /// A kind of service. A server that can be replicated has one way for each place of its data.

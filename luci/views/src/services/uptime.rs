@@ -4,11 +4,11 @@ use askama::Template;
 use backend::availability::AvailabilityRecord;
 use backend::clock::seconds;
 use backend::language::filters;
-use backend::repo::availability::DowntimeKind;
-use shared::sentence;
-use shared::sentence::Text;
+use backend::repo::history::availability::DowntimeKind;
+use model::sentence;
+use model::sentence::Text;
 
-use crate::availability::{Period, periods};
+use crate::history::availability::{Period, periods};
 use crate::time;
 
 /// Updated live.

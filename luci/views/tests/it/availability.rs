@@ -1,8 +1,8 @@
-//! Tests of `views::availability`.
+//! Tests of `views::history::availability`.
 
 use backend::availability::AvailabilityRecord;
-use backend::repo::availability::{Downtime, DowntimeKind, TrackedPeriod};
-use views::availability::{csv, parts, percent};
+use backend::repo::history::availability::{Downtime, DowntimeKind, TrackedPeriod};
+use views::history::availability::{csv, parts, percent};
 
 const DAY_MS: i64 = 86_400_000;
 

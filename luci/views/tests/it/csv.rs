@@ -1,6 +1,6 @@
-//! Tests of `views::csv`.
+//! Tests of `views::components::csv`.
 
-use views::csv::cell;
+use views::components::csv::cell;
 
 #[test]
 fn csv_cell_escapes_formulas_and_delimiters() {

@@ -1,6 +1,6 @@
-//! Tests of `views::event_filter`.
+//! Tests of `views::history::event_filter`.
 
-use views::event_filter::Choice;
+use views::history::event_filter::Choice;
 
 #[test]
 fn filter_is_encoded_in_url_and_rejects_invalid_values() {

@@ -1,8 +1,8 @@
-//! Tests of `views::events`.
+//! Tests of `views::history::events`.
 
 use backend::incidents::{Timing, incidents};
-use backend::repo::events::event;
-use views::events::EventsPanel;
+use backend::repo::history::events::event;
+use views::history::events::EventsPanel;
 
 #[test]
 fn incident_is_the_same_whatever_events_are_selected() {

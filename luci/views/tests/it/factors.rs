@@ -1,6 +1,6 @@
-//! Tests of `views::factors`.
+//! Tests of `views::accounts::factors`.
 
-use views::factors::{QUIET, QrImage};
+use views::accounts::factors::{QUIET, QrImage};
 
 #[test]
 fn qr_code_has_finder_patterns_and_quiet_zone() {

@@ -1,10 +1,9 @@
-//! Tests of `views::incidents`.
+//! Tests of `views::history::incidents`.
 
 use backend::clock::seconds;
 use backend::incidents::{Timing, incidents};
-use backend::repo::events::Event;
-use backend::repo::events::event;
-use views::incidents::{Bar, IncidentView, TimelineLane, axis};
+use backend::repo::history::events::{Event, event};
+use views::history::incidents::{Bar, IncidentView, TimelineLane, axis};
 
 /// node2 runs web and dies at 896,200, which the others notice at 900,000.
 fn failover() -> Vec<Event> {

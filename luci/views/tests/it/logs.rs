@@ -1,9 +1,9 @@
-//! Tests of `views::logs`.
+//! Tests of `views::history::logs`.
 
-use backend::app::logs::{ClusterLog, LogChoice};
+use backend::app::history::logs::{ClusterLog, LogChoice};
 use management::wire::logs::LogEntry;
 use management::wire::logs::{LogLevel, MergedEntry};
-use views::logs::LogsPanel;
+use views::history::logs::LogsPanel;
 
 #[test]
 fn equal_lines_of_the_members_are_one_row_and_the_failure_is_marked() {

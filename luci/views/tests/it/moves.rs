@@ -1,8 +1,7 @@
-//! Tests of `views::moves`.
+//! Tests of `views::components::moves`.
 
-use backend::repo::events::Event;
-use backend::repo::events::event;
-use views::moves::{costs, moves};
+use backend::repo::history::events::{Event, event};
+use views::components::moves::{costs, moves};
 
 /// Lines of `time kind text`, oldest first, as events of `web`, newest first.
 fn events(lines: &str) -> Vec<Event> {

@@ -1,7 +1,7 @@
-//! Tests of `views::named`.
+//! Tests of `views::components::named`.
 
 use backend::language::{Language, speak};
-use views::named::NameOrLabel;
+use views::components::named::NameOrLabel;
 
 #[tokio::test]
 async fn name_matching_catalogue_entry_is_not_translated() {

@@ -1,9 +1,8 @@
 //! Tests of `views::resources::form`.
 
-use shared::agents::metadata::AgentSchema;
-use shared::agents::metadata::{AgentClass, parse};
-use shared::conf::edit::Attributes;
-use views::fields::Field;
+use model::agents::metadata::{AgentClass, AgentSchema, parse};
+use model::conf::edit::Attributes;
+use views::components::fields::Field;
 use views::resources::fields::isolation_fields;
 use views::resources::form::{actions, resource};
 

@@ -1,6 +1,6 @@
 //! Tests of `views::resources::kinds`.
 
-use backend::app::agents::AgentChoice;
+use backend::app::resources::agents::AgentChoice;
 use views::resources::catalogue::{Catalogue, usual_kinds};
 use views::resources::kinds::{KindChoice, agent_matches, kind_choices, kind_matches};
 

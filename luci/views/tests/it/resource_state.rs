@@ -1,7 +1,7 @@
 //! Tests of `views::resources::state`.
 
-use shared::status::ResourceState;
-use views::badge;
+use model::status::ResourceState;
+use views::components::badge;
 use views::resources::state::{NOT_IN_FORCE, States};
 
 #[test]

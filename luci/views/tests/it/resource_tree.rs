@@ -1,6 +1,6 @@
 //! Tests of `views::resources::tree`.
 
-use shared::conf::edit::ResourceSpec;
+use model::conf::edit::ResourceSpec;
 use views::resources::state::States;
 use views::resources::tree::resource_nodes;
 

@@ -1,9 +1,9 @@
-//! Tests of `views::schema_form`.
+//! Tests of `views::components::schema_form`.
 
-use backend::app::agents::check_attributes;
-use shared::agents::metadata::{AgentClass, parse};
-use views::fields::{AttributeForm, Field, Widget};
-use views::schema_form::{FormSection, SchemaFormInput, folded};
+use backend::app::resources::agents::check_attributes;
+use model::agents::metadata::{AgentClass, parse};
+use views::components::fields::{AttributeForm, Field, Widget};
+use views::components::schema_form::{FormSection, SchemaFormInput, folded};
 
 const METADATA: &str = r#"<resource-agent name="fence_x"><parameters>
 <parameter name="ip" required="1" obsoletes="ipaddr"><content type="string"/><shortdesc lang="en">IP address</shortdesc></parameter>
@@ -84,7 +84,7 @@ fn choice_of_a_fence_agent_is_accepted_in_upper_case() {
     assert_eq!(form.all().find(|field| field.name == "method").unwrap().value, "cycle");
     let schema = parse(AgentClass::Fence, METADATA).unwrap();
     for (value, is_valid) in [("CYCLE", true), ("other", false)] {
-        let given = shared::conf::edit::Attributes::from([("method".to_owned(), value.to_owned())]);
+        let given = model::conf::edit::Attributes::from([("method".to_owned(), value.to_owned())]);
         assert_eq!(check_attributes(&schema, &given, |_| false).is_ok(), is_valid, "{value}");
     }
 }

@@ -1,6 +1,6 @@
-//! Tests of `views::search`.
+//! Tests of `views::clusters::search`.
 
-use views::search::ClusterFilter;
+use views::clusters::search::ClusterFilter;
 
 const CONF: &str = r#"<cluster name="alpha" config_version="1"><clusternodes/>
     <fencedevices><fencedevice name="pdu" agent="fence_apc" ipaddr="10.0.0.201" passwd="geheim"/></fencedevices>
@@ -10,7 +10,7 @@ const CONF: &str = r#"<cluster name="alpha" config_version="1"><clusternodes/>
     <service name="db"/></rm></cluster>"#;
 
 fn found(text: &str) -> Vec<String> {
-    let conf = shared::conf::load(CONF).conf.expect("a configuration");
+    let conf = model::conf::load(CONF).conf.expect("a configuration");
     let hits = ClusterFilter::new(text, false).hits("alpha", Some(&conf), &[]);
     hits.iter().map(|hit| format!("{} {}: {}", hit.kind, hit.name, hit.detail)).collect()
 }

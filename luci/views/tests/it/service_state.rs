@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use backend::watcher::{Snapshot, StreamState};
+use model::conf::types::Conf;
+use model::status::{ClusterStatus, ConfInForce, ResourceState};
 use serde_json::json;
-use shared::conf::model::Conf;
-use shared::status::{ClusterStatus, ConfInForce, ResourceState};
-use views::badge;
+use views::components::badge;
+use views::components::offers::Offers;
 use views::lists::services::pending;
-use views::offers::Offers;
 use views::resources::state::States;
 
 const WEB: &str = "<service name='web'><script name='a' file='/a'/></service>";
 
 fn conf(version: u32, services: &str) -> Conf {
     let text = format!("<cluster name='alpha' config_version='{version}'><rm>{services}</rm></cluster>");
-    shared::conf::view::read(&shared::conf::Document::parse(&text).0).0.expect("a configuration")
+    model::conf::view::read(&model::conf::Document::parse(&text).0).0.expect("a configuration")
 }
 
 /// Version 2 is active, and the script of web was last reported as started.
@@ -25,7 +25,7 @@ fn status(state: &str, owner: Option<&str>) -> ClusterStatus {
         "restarts": 0, "reason": { "code": "autostart" }, "resources": [script] });
     let status = json!({ "cluster": "alpha", "at": 0, "local": 1, "phase": "member", "quorum": { "quorate": true },
         "locked": false, "nodes": [], "services": [web], "waits_for_fencing_of": [] });
-    let active = ConfInForce { version: conf(2, WEB).version, digest: shared::conf::digest(WEB) };
+    let active = ConfInForce { version: conf(2, WEB).version, digest: model::conf::digest(WEB) };
     ClusterStatus { conf: Some(active), ..serde_json::from_value(status).expect("a status") }
 }
 

@@ -1,6 +1,6 @@
-//! Tests of `views::service_type`.
+//! Tests of `views::resources::service_type`.
 
-use views::service_type::service_type;
+use views::resources::service_type::service_type;
 
 #[test]
 fn service_is_named_after_its_program() {
@@ -12,7 +12,7 @@ fn service_is_named_after_its_program() {
         ("<systemd name='a' unit='shop.service'/>", "Systemd unit"),
         ("", ""),
     ] {
-        let conf = shared::conf::load_view(&format!(
+        let conf = model::conf::load_view(&format!(
             "<cluster name='c' config_version='1'><clusternodes><clusternode name='n' nodeid='1'/></clusternodes>\
              <rm><service name='shop'>{resources}<ip address='10.0.0.1'/></service></rm></cluster>"
         ));

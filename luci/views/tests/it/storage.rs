@@ -1,8 +1,8 @@
-//! Tests of `views::storage`.
+//! Tests of `views::storage::pages`.
 
 use management::setup::storage::NodeFacts;
 use serde_json::json;
-use views::storage::{VolumeForm, volume_lines};
+use views::storage::pages::{VolumeForm, volume_lines};
 
 #[test]
 fn gfs2_is_offered_only_if_the_distribution_has_it() {
@@ -25,6 +25,6 @@ fn last_node_shows_the_volumes_of_services_but_not_its_own() {
         [("a", Ok(storage)), ("b", Err("down".into()))].map(|(name, storage)| NodeFacts { name: name.into(), storage });
     let text = "<cluster name='c' config_version='1'><rm><service name='web'>\
                 <fs name='d' device='/dev/web/data' mountpoint='/srv'/></service></rm></cluster>";
-    let lines = volume_lines(&nodes, shared::conf::load(text).conf.as_ref());
+    let lines = volume_lines(&nodes, model::conf::load(text).conf.as_ref());
     assert_eq!(lines.iter().map(|line| line.group.as_str()).collect::<Vec<_>>(), ["web"]);
 }

@@ -1,8 +1,8 @@
-//! Tests of `views::usage`.
+//! Tests of `views::nodes::usage`.
 
-use backend::repo::usage::{STEP_MS, UsagePoint};
+use backend::repo::history::usage::{STEP_MS, UsagePoint};
 use management::wire::usage::Load;
-use views::usage::GraphsPanel;
+use views::nodes::usage::GraphsPanel;
 
 #[test]
 fn graph_shows_time_without_data_as_a_gap() {

@@ -3,9 +3,9 @@
 
 use std::fmt::Display;
 
-use shared::conf::EditError;
+use model::conf::EditError;
 
-use crate::console::complain;
+use crate::terminal::console::complain;
 
 const USAGE: u8 = 2;
 

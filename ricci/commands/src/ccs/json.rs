@@ -28,7 +28,7 @@ pub(super) fn extend<T: Serialize>(name: &'static str, items: impl IntoIterator<
 }
 
 /// The findings about a cluster.conf, in the form of those of a review.
-pub(super) fn findings<'a>(all: impl IntoIterator<Item = &'a shared::conf::Finding>) {
+pub(super) fn findings<'a>(all: impl IntoIterator<Item = &'a model::conf::Finding>) {
     extend("findings", all.into_iter().map(|one| finding(one.severity, one.text.as_str(), one.hint.as_str())));
 }
 

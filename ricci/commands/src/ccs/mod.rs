@@ -4,68 +4,36 @@
 //! Reads the configuration, edits it with the pure modules `edit` and `section`, validates the result and writes it
 //! back. Every change increments the version. Comments and unknown content are preserved.
 
-mod applications;
-mod backups;
-mod cluster;
-mod completion;
-mod databases;
-mod declared;
-mod definition;
-mod edit;
+pub mod command_line;
+mod conf;
+mod connection;
 mod fault;
-mod fence_secrets;
-pub mod help;
-mod home;
 mod hosts;
-mod import;
-mod journal;
 mod json;
-mod keys;
-mod list;
-mod list_items;
-mod managers;
-mod network_work;
-mod options;
-mod parse;
-mod placement;
 mod plans;
-mod progress;
-#[cfg(test)]
-mod released_tasks;
-mod remote;
-mod root;
-mod run;
-mod section;
-mod servers;
-mod service_files;
 mod setup;
-mod storage;
-mod storage_plan;
-mod take_over;
-mod target;
 mod tasks;
-mod watchdog;
-mod witness;
 mod wording;
 
 use std::process::ExitCode;
 
 use management::wire::api::HostOperationKind;
-use shared::conf::{Document, Severity, load};
-use shared::status::{Membership, NodeStatus};
+use model::conf::{Document, Severity, load};
+use model::status::{Membership, NodeStatus};
 
-pub use self::definition::{DEFINITION, TOPICS, Topic};
+pub use self::command_line::definition::{DEFINITION, TOPICS, Topic};
+pub use self::command_line::keys::keys_of;
+use self::command_line::options::Options;
+use self::command_line::parse::{CliAction, parse};
+use self::connection::home::StateFolder;
+use self::connection::remote::{NodeConnection, QUICK};
+use self::connection::target::{Target, WriteOptions};
 use self::fault::{CcsError, warn};
-use self::home::StateFolder;
 use self::hosts::Hosts;
-pub use self::keys::keys_of;
-use self::options::Options;
-use self::parse::{CliAction, parse};
-use self::remote::{NodeConnection, QUICK};
-use self::target::{Target, WriteOptions};
-use super::conf_file::render_findings;
-use super::console::{capture, complain, print};
-use super::{getopt, rgmanager_status};
+use super::cluster::conf_file::render_findings;
+use super::cluster::rgmanager_status;
+use super::command_line::getopt;
+use super::terminal::console::{capture, complain, print};
 
 /// Runs the command.
 pub fn main() -> ExitCode {
@@ -91,8 +59,9 @@ fn run(options: &Options) -> Result<String, CcsError> {
     if options.defer && options.command.is_some_and(is_immediate) {
         return Err(CcsError::usage("--defer requires a command that only edits the configuration"));
     }
-    let can_predict =
-        |command| command == "setup" || plans::has_dry_run(command) || !(is_immediate(command) || command == "discard");
+    let can_predict = |command| {
+        command == "setup" || plans::commands::has_dry_run(command) || !(is_immediate(command) || command == "discard")
+    };
     if options.dry_run && !options.command.is_some_and(can_predict) {
         return Err(CcsError::usage("--dry-run cannot be used with this command"));
     }
@@ -100,19 +69,24 @@ fn run(options: &Options) -> Result<String, CcsError> {
         None if options.backup => target(options)?.back_up().map(|()| String::new())?,
         None => String::new(),
         Some("lsserviceopts" | "lsresourceopts") => {
-            return list::render_kinds(options.command.unwrap_or_default(), options.words.first().map(String::as_str));
+            return conf::list::render_kinds(
+                options.command.unwrap_or_default(),
+                options.words.first().map(String::as_str),
+            );
         }
         Some("lsfenceopts") => fence_options(options)?,
         Some("setup") => setup::run(options)?,
         Some("setconf") => set_conf(options)?,
-        Some("apply") => declared::run(options)?,
-        Some("export") => declared::export(options)?,
+        Some("apply") => conf::declared::run(options)?,
+        Some("export") => conf::declared::export(options)?,
         Some("discard") => discard(options)?,
         Some("checkconf") => check_conf(options)?,
         Some("movesecrets") => move_secrets(options)?,
-        Some(command) if plans::is_known(command) => plans::run(command, options)?,
-        Some(command) if databases::EDITS.contains(&command) => databases::edit(command, options)?,
-        Some(command) if let Some(format) = import::format_of(command) => import::run(command, format, options)?,
+        Some(command) if plans::commands::is_known(command) => plans::commands::run(command, options)?,
+        Some(command) if plans::databases::EDITS.contains(&command) => plans::databases::edit(command, options)?,
+        Some(command) if let Some(format) = conf::import::format_of(command) => {
+            conf::import::run(command, format, options)?
+        }
         Some(command @ ("start" | "stop" | "startall" | "stopall")) => operate(command, options)?,
         Some(command) => on_configuration(command, options)?,
     };
@@ -127,17 +101,17 @@ fn run(options: &Options) -> Result<String, CcsError> {
 
 /// Whether a command changes more than the configuration, so that it cannot be deferred.
 fn is_immediate(command: &str) -> bool {
-    needs_ricci(command) || command == "setup" || import::format_of(command).is_some()
+    needs_ricci(command) || command == "setup" || conf::import::format_of(command).is_some()
 }
 
 fn needs_ricci(command: &str) -> bool {
-    plans::is_known(command) || ["movesecrets", "start", "stop", "startall", "stopall"].contains(&command)
+    plans::commands::is_known(command) || ["movesecrets", "start", "stop", "startall", "stopall"].contains(&command)
 }
 
 /// The name of the draft for the selected cluster; `None` for a file.
 fn draft_name(options: &Options) -> Option<String> {
-    let local = || options.file.is_none().then(|| target::LOCAL_DRAFT.to_owned());
-    options.host.as_deref().map(remote::address).or_else(local)
+    let local = || options.file.is_none().then(|| connection::target::LOCAL_DRAFT.to_owned());
+    options.host.as_deref().map(connection::remote::address).or_else(local)
 }
 
 fn discard(options: &Options) -> Result<String, CcsError> {
@@ -203,27 +177,27 @@ fn target(options: &Options) -> Result<Target, CcsError> {
 /// Runs the list and edit commands.
 fn on_configuration(command: &str, options: &Options) -> Result<String, CcsError> {
     let mut target = target(options)?;
-    let source = if edit::creates(command) { target.nothing()? } else { target.read()? };
+    let source = if conf::edit::creates(command) { target.nothing()? } else { target.read()? };
     let (document, findings) = Document::parse(&source.text);
     if command == "getconf" {
         let line_end = if source.text.ends_with('\n') { "" } else { "\n" };
         // Print verbatim, so that saved output can be restored with --setconf.
         return Ok(format!("{}{line_end}", source.text));
     }
-    if let Some(finding) = findings.first().filter(|_| !edit::creates(command)) {
+    if let Some(finding) = findings.first().filter(|_| !conf::edit::creates(command)) {
         return Err(CcsError::new(format!("invalid cluster.conf: line {}: {}", finding.place.line, finding.text)));
     }
     if command == "getversion" {
-        return Ok(format!("{}\n", edit::version(&document)?));
+        return Ok(format!("{}\n", conf::edit::version(&document)?));
     }
-    let masked = command.starts_with("lsfence").then(|| fence_secrets::masked(target.host(), &document));
-    if let Some(listed) = list::render(command, &options.words, masked.as_ref().unwrap_or(&document)) {
+    let masked = command.starts_with("lsfence").then(|| conf::fence_secrets::masked(target.host(), &document));
+    if let Some(listed) = conf::list::render(command, &options.words, masked.as_ref().unwrap_or(&document)) {
         if options.json {
-            json::extend("items", list_items::of(command, &options.words, masked.as_ref().unwrap_or(&document)));
+            json::extend("items", conf::list_items::of(command, &options.words, masked.as_ref().unwrap_or(&document)));
         }
         return listed;
     }
-    let Some(edited) = edit::edit(command, options, &document) else {
+    let Some(edited) = conf::edit::edit(command, options, &document) else {
         return Err(CcsError::usage(format!("invalid use of --{command}")));
     };
     let mut edited = edited?;
@@ -231,14 +205,14 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, CcsError
     if let ("addsubservice", None, false, Some(service)) =
         (command, &options.file, options.defer, options.words.first())
     {
-        servers::guard_first_server(service, &document, &mut edited.document)?;
+        plans::servers::guard_first_server(service, &document, &mut edited.document)?;
     }
     if options.backup {
         target.back_up()?;
     }
     target.write(&source, &edited.document.print(), WriteOptions::of(options))?;
     let is_own_file = matches!(target, Target::File(_)) && options.file.is_none();
-    if is_own_file && !options.sync && !options.dry_run && root::Root::here().is_ok() {
+    if is_own_file && !options.sync && !options.dry_run && connection::root::Root::here().is_ok() {
         warn("rgmanager is not running, so only this node has the change; a running cluster can replace it");
     }
     if let Some(note) = edited.note {
@@ -314,13 +288,13 @@ fn operate(command: &str, options: &Options) -> Result<String, CcsError> {
     let (home, credentials) = (StateFolder::open()?, options.credentials());
     let hosts = Hosts::new(options, &home, &credentials);
     if kind == HostOperationKind::Stop {
-        tasks::warn_of_claims(&remote);
+        tasks::list::warn_of_claims(&remote);
     }
     if !command.ends_with("all") {
         hosts.operate(&remote, kind, options.keep_boot)?;
         return Ok(String::new());
     }
-    let conf = target::host_conf(&remote)?.ok_or_else(|| {
+    let conf = connection::target::host_conf(&remote)?.ok_or_else(|| {
         CcsError::new(format!("{} has no cluster.conf; create one with --createcluster", remote.host))
     })?;
     hosts.operate_all(&conf.text, &remote.address, kind, options.keep_boot)
@@ -364,12 +338,12 @@ fn fence_options(options: &Options) -> Result<String, CcsError> {
         let home = StateFolder::open()?;
         return match agent {
             None => hosts::fence_agents_here(&home),
-            Some(agent) => list::render_fence_agent(agent, &hosts::fence_agent_here(&home, agent)?),
+            Some(agent) => conf::list::render_fence_agent(agent, &hosts::fence_agent_here(&home, agent)?),
         };
     };
     let remote = NodeConnection::of(options, host)?;
     match agent {
         None => hosts::fence_agents(&remote),
-        Some(agent) => list::render_fence_agent(agent, &hosts::fence_agent(&remote, agent)?),
+        Some(agent) => conf::list::render_fence_agent(agent, &hosts::fence_agent(&remote, agent)?),
     }
 }

@@ -3,21 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use imports::take_over::Row;
-use management::judgement::checks::Severity;
+use management::health::checks::Severity;
 use management::setup::review::Review;
 use management::wire::servers::{Account, Server};
-use procedures::drill::{self, DrillClients, DrillEffect, DrillReport, DrillService};
-use procedures::{Failure, NoteKey, Plan, SavedTask, StepRecord, database, folder, leave, restore, template, witness};
-use shared::conf::{diff, load_view};
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Text;
+use model::conf::changes::diff;
+use model::conf::load_view;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Text;
+use procedures::clusters::{leave, witness};
+use procedures::databases::{add, restore};
+use procedures::drills::{self, DrillClients, DrillEffect, DrillReport, DrillService};
+use procedures::{Failure, NoteKey, Plan, SavedTask, StepRecord, folders, templates};
 
+use super::connection::remote::describe;
 use super::fault::{CcsError, warn};
 use super::json;
-use super::remote::describe;
-use crate::conf_file::render_findings;
-use crate::console::print;
+use crate::cluster::conf_file::render_findings;
+use crate::terminal::console::print;
 
 pub(super) fn label(step: &StepRecord) -> &'static str {
     Plan::all_steps().find(|(name, _)| *name == step.name).map_or("", |(_, label)| label)
@@ -49,16 +52,16 @@ pub(super) fn step_done(task: &SavedTask, step: &StepRecord, text: &Text) -> Str
         }
         Plan::Witness(_) if name == witness::Step::Vote.name() => format!("{text}.\n"),
         Plan::Witness(_) => String::new(),
-        Plan::Database(own) if name == database::Step::Save.name() => {
+        Plan::Database(own) if name == add::Step::Save.name() => {
             line + &login(&own.creation.account, Some(own.creation.query.server))
         }
-        Plan::Template(own) if name == template::Step::Save.name() => {
+        Plan::Template(own) if name == templates::Step::Save.name() => {
             line + &own.setup.account.as_ref().map(|account| login(account, own.setup.server)).unwrap_or_default()
         }
         // The return of the node and of its services can take many minutes more.
-        Plan::Drill(_) if name == drill::Step::Observe.name() => {
+        Plan::Drill(_) if name == drills::Step::Observe.name() => {
             let note = notes.get(&NoteKey::Drill.to_string()).cloned().unwrap_or_default();
-            serde_json::from_value::<drill::DrillRecord>(note)
+            serde_json::from_value::<drills::DrillRecord>(note)
                 .map(|record| observation(&record.report))
                 .unwrap_or_default()
         }
@@ -85,13 +88,13 @@ pub(super) fn aftermath(plan: &Plan, step: &StepRecord) -> Option<&'static str> 
         Plan::HandBack(_) if step.stage > 2 => Some("The services keep running, but nothing watches them."),
         Plan::Keepalived(_) if step.stage > 2 => Some("The addresses stay, but nothing may be watching them."),
         Plan::Maintenance(_) => Some("A node may be in standby; to end that, run: clusvcadm --unstandby NODE"),
-        Plan::Database(_) | Plan::Copy(_) if step.name == database::Step::Copy.name() => {
+        Plan::Database(_) | Plan::Copy(_) if step.name == add::Step::Copy.name() => {
             Some("The cluster keeps trying. To see the state, run: clustat --problems")
         }
         Plan::Application(adoption) if !adoption.creates_folder() => {
-            (step.name != folder::add::Step::Start.name()).then_some("No data is deleted.")
+            (step.name != folders::add::Step::Start.name()).then_some("No data is deleted.")
         }
-        Plan::AddFolder(_) | Plan::Application(_) if step.name != folder::add::Step::Start.name() => {
+        Plan::AddFolder(_) | Plan::Application(_) if step.name != folders::add::Step::Start.name() => {
             Some("No data is deleted. If you do not retry, free the space of a new folder with: ccs --rmfolder NAME")
         }
         Plan::Template(creation) if creation.has_stopped_server(step) => {
@@ -112,7 +115,7 @@ pub(super) fn failure(failure: &Failure) -> String {
         }
         Failure::Refused(texts) if texts.len() > 1 => texts.iter().map(|text| format!("\n- {text}")).collect(),
         Failure::Findings(findings) => {
-            format!("\n{}", render_findings("cluster.conf", findings, shared::conf::Severity::Error).trim_end())
+            format!("\n{}", render_findings("cluster.conf", findings, model::conf::Severity::Error).trim_end())
         }
         Failure::Invalid(fields) => {
             fields.iter().map(|it| format!("{}: {}", it.field, it.text)).collect::<Vec<_>>().join("\n")

@@ -1,8 +1,8 @@
 //! The lines of `clustat` about replicated databases. They follow the columns that scripts parse.
 
-use management::judgement::health::advice_on_loss;
-use management::setup::databases::{backups, words};
-use shared::status::{CopyRole, CopyStatus, DatabaseStatus, Protection};
+use management::health::advice_on_loss;
+use management::setup::databases::{backups, state_text};
+use model::status::{CopyRole, CopyStatus, DatabaseStatus, Protection};
 
 use super::page::Page;
 use super::text::{RED, YELLOW, line, one_line, tinted};
@@ -19,19 +19,19 @@ pub(super) fn render(out: &mut String, page: &Page<'_>) {
         for copy in &database.copies {
             line(out, &format!("  {:<12} : {}", copy.node.as_str(), state(page, database, copy)));
         }
-        if let Some(periods) = backups::words::restorable(database) {
+        if let Some(periods) = backups::state_text::restorable(database) {
             line(out, &format!("  Restorable   : {periods}"));
         }
         if let Some((node, test)) = database.restore_test() {
             let result = if test.failure.is_none() { "passed" } else { "failed" };
-            line(out, &format!("  Test restore : {result} on {node}, {}", backups::words::time(test.at)));
+            line(out, &format!("  Test restore : {result} on {node}, {}", backups::state_text::time(test.at)));
             for warning in &test.warnings {
                 line(out, &format!("  Warning      : {}", one_line(warning)));
             }
         }
         for (node, open) in database.copies.iter().filter_map(|it| Some((&it.node, it.figures.open_restore.as_ref()?)))
         {
-            line(out, &format!("  Open restore : {}", backups::words::open_restore(node, open)));
+            line(out, &format!("  Open restore : {}", backups::state_text::open_restore(node, open)));
         }
         if database.can_accept_loss || database.can_start_empty {
             line(out, &format!("  What to do   : {}", advice_on_loss(page.status, service, database)));
@@ -46,12 +46,12 @@ fn protection(page: &Page<'_>, database: &DatabaseStatus) -> String {
         Protection::Alone => Some(YELLOW),
         Protection::TwoNodes | Protection::Asynchronous | Protection::NoPrimary => None,
     };
-    tinted(page, &words::protection(database).text(), color)
+    tinted(page, &state_text::protection(database).text(), color)
 }
 
 fn state(page: &Page<'_>, database: &DatabaseStatus, copy: &CopyStatus) -> String {
     let is_broken = matches!(copy.role, CopyRole::Failed | CopyRole::NeedsDiscard);
-    let mut text = tinted(page, &one_line(&words::state(copy)), is_broken.then_some(RED));
+    let mut text = tinted(page, &one_line(&state_text::state(copy)), is_broken.then_some(RED));
     // Needed to decide about a loss.
     if let Some(at) = copy.figures.last_commit.filter(|_| database.primary.is_none()) {
         text.push_str(&format!(", last commit {}", page.zone.ctime(at)));

@@ -1,18 +1,18 @@
 //! `clustat --detection`: how soon a failed node is noticed, and which token timeout the record of this node allows.
 //! Only the next node in the ring sees the whole pause of a node: the others receive retransmissions of the token.
 
-use shared::conf::load_view;
-use shared::conf::model::Conf;
-use shared::delays::BUCKETS;
-use shared::ids::NodeName;
-use shared::pauses::{Detection, Pauses};
-use shared::socket::{Reply, SocketRequest};
+use model::conf::load_view;
+use model::conf::types::Conf;
+use model::control_socket::{Reply, SocketRequest};
+use model::detection::delays::BUCKETS;
+use model::detection::pauses::{Detection, Pauses};
+use model::ids::NodeName;
 
 use super::LIMIT;
-use crate::client::ask_once;
-use crate::console::{complain, print};
-use rgmanager::files::Paths;
-use rgmanager::pauses;
+use crate::cluster::client::ask_once;
+use crate::terminal::console::{complain, print};
+use rgmanager::conf::store::Paths;
+use rgmanager::membership::pauses;
 
 const EXIT_UNKNOWN: u8 = 255;
 
@@ -47,11 +47,11 @@ fn row(name: &str, cells: [impl std::fmt::Display; BUCKETS.len()]) -> String {
 }
 
 fn read() -> Result<Detection, String> {
-    let ask = |ask| ask_once(&ask, LIMIT / 2).map_err(|error| shared::chain(&error));
+    let ask = |ask| ask_once(&ask, LIMIT / 2).map_err(|error| model::chain(&error));
     let (text, local) = match (ask(SocketRequest::Conf)?, ask(SocketRequest::Status)?) {
         (Reply::Conf { text, .. }, Reply::Status { status }) => (text, status.local),
         (Reply::PermissionDenied, _) => return Err("Permission denied; run this command as root".into()),
-        _ => return Err(crate::clustat::waiting::or("this node has no configuration yet".into())),
+        _ => return Err(crate::cluster::wait_reasons::or("this node has no configuration yet".into())),
     };
     let conf = load_view(&text).ok_or("cluster.conf is invalid")?;
     let node = conf.nodes.iter().find(|node| node.id == local).ok_or("this node is not in cluster.conf")?;
@@ -72,7 +72,7 @@ fn of_one_record(conf: &Conf, node: &NodeName, record: Option<&Pauses>) -> Detec
 #[cfg(test)]
 mod tests {
     use super::*;
-    use shared::pauses::Day;
+    use model::detection::pauses::Day;
 
     #[test]
     fn advice_from_one_record_points_to_the_other_nodes() {

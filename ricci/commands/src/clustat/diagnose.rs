@@ -2,17 +2,17 @@
 
 use std::fmt::Write as _;
 
-use management::judgement::diagnosis::facts::NodeFacts;
-use management::judgement::diagnosis::{Diagnosis, Facts, diagnose};
-use shared::ids::ServiceName;
-use shared::status::ServiceStatus;
-use shared::text::ServiceState;
+use management::health::diagnosis::facts::NodeFacts;
+use management::health::diagnosis::{Diagnosis, Facts, diagnose};
+use model::ids::ServiceName;
+use model::rhel6_text::ServiceState;
+use model::status::ServiceStatus;
 
 use super::diagnosis::{NodePaths, gather};
 use super::{EXIT_UNKNOWN_NAME, LIMIT};
-use crate::console::{complain, print};
-use crate::likeness::closest_service;
-use crate::rgmanager_status;
+use crate::cluster::rgmanager_status;
+use crate::command_line::similar_names::closest_service;
+use crate::terminal::console::{complain, print};
 
 /// Maximum number of further causes in the text.
 const FURTHER_MAX: usize = 8;

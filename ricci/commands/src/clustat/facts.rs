@@ -3,21 +3,21 @@
 
 use std::time::Duration;
 
-use shared::ids::{NodeName, Time};
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{Alarm, AlarmKind, ClusterStatus, Membership, NodeStatus, Phase, Quorum};
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::{NodeName, Time};
+use model::status::{Alarm, AlarmKind, ClusterStatus, Membership, NodeStatus, Phase, Quorum};
 
 use super::LIMIT;
-use crate::client::{AskError, ask_once, socket_path};
-use crate::clustat::waiting;
-use crate::conf_file::{self, NO_CLUSTER};
-use crate::members::{self, NoMembers};
+use crate::cluster::client::{AskError, ask_once, socket_path};
+use crate::cluster::conf_file::{self, NO_CLUSTER};
+use crate::cluster::members::{self, NoMembers};
+use crate::cluster::wait_reasons;
 
 /// With a hung rgmanager, the command still ends within [`LIMIT`], unless corosync is slow too.
 const STATUS_LIMIT: Duration = Duration::from_millis(1600);
 
 /// The available information.
-pub(super) struct Facts {
+pub(crate) struct Facts {
     pub status: ClusterStatus,
     /// Why the services are unknown; `None` when they are known.
     pub gap: Option<String>,
@@ -30,7 +30,7 @@ impl Facts {
 }
 
 /// The cluster is not running on this node.
-pub(super) struct NoFacts {
+pub(crate) struct NoFacts {
     /// The text of strerror(3).
     pub errno_text: &'static str,
     /// What happened and what to do.
@@ -58,12 +58,12 @@ pub(super) fn gather() -> Result<Facts, NoFacts> {
         Err(AskError::NotRunning { .. }) => {
             "Service states unavailable: rgmanager is not running on this node (systemctl start rgmanager)".to_owned()
         }
-        Err(error) => format!("Service states unavailable: {}", shared::chain(&error)),
+        Err(error) => format!("Service states unavailable: {}", model::chain(&error)),
     };
     // Until it has joined, rgmanager may lack the node names and the quorum state; corosync has both.
     match (members::of_corosync(LIMIT), told) {
         (Ok(members), told) => {
-            let waiting = told.and_then(|_| waiting::of(&members));
+            let waiting = told.and_then(|_| wait_reasons::of(&members));
             let gap = waiting.map_or(gap, |waiting| format!("Service states unavailable: {waiting}"));
             Ok(Facts { status: status_of(members), gap: Some(gap) })
         }
@@ -100,7 +100,7 @@ pub(super) fn phase_gap(phase: Phase) -> Option<&'static str> {
 
 fn no_facts(problem: NoMembers, gap: String) -> NoFacts {
     let text = match problem.errno_text {
-        "Connection refused" => match node::refusal::read(&socket_path()) {
+        "Connection refused" => match node::start_refusal::read(&socket_path()) {
             Some(Alarm { kind: AlarmKind::Withdrawn, cause, remedy, .. }) => format!("{cause}. {remedy}"),
             _ => conf_file::not_running().into(),
         },

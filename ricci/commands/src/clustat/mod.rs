@@ -16,7 +16,6 @@ mod problems;
 mod remedies;
 mod survival;
 mod text;
-pub(crate) mod waiting;
 mod what_if;
 mod why;
 mod xml;
@@ -25,7 +24,7 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use shared::ids::{NodeName, ServiceName};
+use model::ids::{NodeName, ServiceName};
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::facts::{Facts, NoFacts};
@@ -34,11 +33,13 @@ use self::options::{CliAction, Format, Options, parse};
 pub use self::page::{EXIT_UNKNOWN_NAME, Page};
 pub use self::text::render_text;
 pub use self::xml::render_xml;
-use super::clock::{self, Zone};
-use super::console::{complain, print, terminal_width, wants_color};
-use super::definition::ClusterNameKind;
-use super::likeness::{ClosestMatch, closest, closest_service};
-use super::{VERSION, getopt, live, members};
+use super::VERSION;
+use super::cluster::{completions, members, wait_reasons};
+use super::command_line::definition::ClusterNameKind;
+use super::command_line::getopt;
+use super::command_line::similar_names::{ClosestMatch, closest, closest_service};
+use super::terminal::clock::{self, Zone};
+use super::terminal::console::{complain, print, terminal_width, wants_color};
 
 /// Time limit for the response of a daemon.
 pub const LIMIT: Duration = Duration::from_secs(2);
@@ -104,7 +105,7 @@ pub fn main() -> ExitCode {
         }
         CliAction::Complete(kind) => {
             let known = ClusterNameKind::ALL.into_iter().find(|live| live.name() == kind);
-            known.inspect(|live| print(&live::names(*live)));
+            known.inspect(|live| print(&completions::names(*live)));
             return if known.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
         }
         CliAction::Usage => {
@@ -217,7 +218,7 @@ fn complain_of_gaps(page: &Page<'_>, facts: &Facts) {
     if page.shows_cluster()
         && facts.services_known()
         && !facts.status.quorum.quorate
-        && let Some(waiting) = waiting::now()
+        && let Some(waiting) = wait_reasons::now()
     {
         complain(&waiting);
     }

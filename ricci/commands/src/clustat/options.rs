@@ -1,11 +1,11 @@
 //! Command line parser of `clustat` (rhel6.md#clustat-options).
 
 use super::bundle::BundleOptions;
-use crate::console::complain;
-use crate::definition::{
+use crate::command_line::definition::{
     ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, long, long_value, value, version,
 };
-use crate::getopt::{Getopt, Item};
+use crate::command_line::getopt::{Getopt, Item};
+use crate::terminal::console::complain;
 
 /// Options of `clustat`.
 pub const DEFINITION: Definition = Definition {
@@ -55,7 +55,7 @@ pub const DEFINITION: Definition = Definition {
 
 /// The parsed options.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Options {
+pub(crate) struct Options {
     /// `-i`, in seconds.
     pub interval: Option<u64>,
     pub member: Option<String>,
@@ -66,7 +66,7 @@ pub(super) struct Options {
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Format {
+pub(crate) enum Format {
     #[default]
     Text,
     Xml,
@@ -75,7 +75,7 @@ pub(super) enum Format {
 
 /// Result of parsing. Some options stop the parser immediately.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum CliAction {
+pub(crate) enum CliAction {
     Run(Options),
     LocalId,
     /// `--why`, for one node or all.
@@ -120,7 +120,7 @@ pub(super) enum CliAction {
     Refused(String),
 }
 
-pub(super) fn parse(arguments: Vec<String>) -> CliAction {
+pub(crate) fn parse(arguments: Vec<String>) -> CliAction {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let (mut options, mut why, mut lost, mut detection) = (Options::default(), None, None, false);
     let (mut diagnose, mut problems) = (false, false);

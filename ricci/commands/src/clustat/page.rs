@@ -1,11 +1,11 @@
 //! Data and selection for one output of `clustat`. `text` and `xml` render it.
 
 use management::setup::storage::LockManagers;
-use shared::ids::{NodeName, ServiceName, Time};
-use shared::status::{ClusterStatus, Membership, NodeStatus, ServiceStatus};
-use shared::text::ServiceState;
+use model::ids::{NodeName, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{ClusterStatus, Membership, NodeStatus, ServiceStatus};
 
-use crate::clock::Zone;
+use crate::terminal::clock::Zone;
 
 /// Exit code for an unknown name.
 pub const EXIT_UNKNOWN_NAME: u8 = 255;
@@ -70,7 +70,7 @@ impl<'a> Page<'a> {
     }
 
     /// The nodes to list, by ID. Offline nodes that are not in cluster.conf are hidden.
-    pub(super) fn nodes(&self) -> Vec<&'a NodeStatus> {
+    pub(crate) fn nodes(&self) -> Vec<&'a NodeStatus> {
         let mut nodes: Vec<&NodeStatus> = self
             .status
             .nodes

@@ -4,17 +4,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use management::judgement::health::{
+use management::health::{
     Health, Observation, Problem, ProblemKind, Readiness, ReadinessAnswer, Records, Severity, TaskActivity, health,
 };
-use shared::agents::fence_names::is_same_argument;
-use shared::socket::{Reply, SocketRequest};
-use shared::status::ClusterStatus;
+use model::agents::fence_names::is_same_argument;
+use model::control_socket::{Reply, SocketRequest};
+use model::status::ClusterStatus;
 
 use super::{facts, remedies};
-use crate::client::ask_once;
-use crate::clock::{self, Zone};
-use crate::console::{complain, print};
+use crate::cluster::client::ask_once;
+use crate::terminal::clock::{self, Zone};
+use crate::terminal::console::{complain, print};
 
 const EXIT_UNKNOWN: u8 = 255;
 /// Longer than rgmanager's own limit.
@@ -66,7 +66,7 @@ fn is_note(problem: &Problem) -> bool {
 
 /// Earlier results can show a problem, but not that there is none.
 fn read_after_trials() -> Result<(Health, ClusterStatus), String> {
-    match ask_once(&SocketRequest::Try, TRY_LIMIT).map_err(|error| shared::chain(&error))? {
+    match ask_once(&SocketRequest::Try, TRY_LIMIT).map_err(|error| model::chain(&error))? {
         Reply::Done => read(),
         Reply::PermissionDenied => Err("Permission denied; run this command as root".into()),
         Reply::Error { text } if !text.starts_with("invalid request") => {
@@ -133,7 +133,7 @@ fn read() -> Result<(Health, ClusterStatus), String> {
 fn device_addresses(status: &ClusterStatus) -> Option<BTreeMap<String, String>> {
     status.nodes.iter().find_map(|node| node.fencing.as_ref()?.last.as_ref())?;
     let Reply::Conf { text, .. } = ask_once(&SocketRequest::Conf, super::LIMIT).ok()? else { return None };
-    let conf = shared::conf::load_view(&text)?;
+    let conf = model::conf::load_view(&text)?;
     let addresses = conf.fence_devices.into_iter().filter_map(|device| {
         Some((device.name, device.attributes.into_iter().find(|(name, _)| is_same_argument(name, "ip"))?.1))
     });

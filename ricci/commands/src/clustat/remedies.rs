@@ -1,10 +1,10 @@
 //! The commands for what the console offers as the buttons of a problem.
 
 use management::formats::commands::of_request;
-use management::judgement::health::{Problem, ProblemKind, Remedy};
-use shared::ids::NodeName;
-use shared::status::Command;
-use shared::text::shell_word;
+use management::health::{Problem, ProblemKind, Remedy};
+use model::ids::NodeName;
+use model::rhel6_text::shell_word;
+use model::status::Command;
 
 /// In the order in which to run them.
 pub(super) fn commands(problem: &Problem) -> Vec<String> {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use shared::forecast::slowest;
-use shared::socket::{Reply, SocketRequest};
-use shared::survival::{Survival, SurvivalQuery, WeakPoint};
+use model::control_socket::{Reply, SocketRequest};
+use model::detection::forecast::slowest;
+use model::survival::{Survival, SurvivalQuery, WeakPoint};
 
-use crate::client::ask_once;
-use crate::console::{complain, print};
+use crate::cluster::client::ask_once;
+use crate::terminal::console::{complain, print};
 
 /// Longer than rgmanager's own limit.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -29,7 +29,7 @@ pub(super) fn show(pairs: bool, json: bool) -> u8 {
 
 fn ask(pairs: bool) -> Result<Survival, String> {
     let ask = SocketRequest::Survival { query: SurvivalQuery { pairs, conf: None } };
-    match ask_once(&ask, LIMIT).map_err(|error| shared::chain(&error))? {
+    match ask_once(&ask, LIMIT).map_err(|error| model::chain(&error))? {
         Reply::Survival { survival } => match &survival.refused {
             Some(refusal) => Err(refusal.text.to_string()),
             None => Ok(*survival),

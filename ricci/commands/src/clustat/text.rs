@@ -3,11 +3,11 @@
 
 use std::fmt::Write as _;
 
-use shared::ids::NodeName;
-use shared::status::{
+use model::ids::NodeName;
+use model::rhel6_text::ServiceState;
+use model::status::{
     ClientCheckStatus, FenceAttempt, FenceDeviceRun, FencingStatus, FencingStep, NodeStatus, Reason, ServiceStatus,
 };
-use shared::text::ServiceState;
 
 use super::page::{Page, runs_rgmanager};
 
@@ -437,7 +437,7 @@ pub(super) fn one_line(text: &str) -> String {
     visible.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-pub(super) fn line(out: &mut String, text: &str) {
+pub(crate) fn line(out: &mut String, text: &str) {
     // Writing to a String cannot fail.
     let _ = writeln!(out, "{text}");
 }

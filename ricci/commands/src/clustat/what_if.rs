@@ -1,15 +1,15 @@
 //! `clustat --what-if-lost`: predicts the result of a node failure. Changes nothing.
 
-use shared::ids::NodeName;
-use shared::socket::{Reply, SocketRequest};
-use shared::text::ServiceState;
-use shared::why::{Assumption, PredictedChange, Prediction};
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::NodeName;
+use model::placement::why::{Assumption, PredictedChange, Prediction};
+use model::rhel6_text::ServiceState;
 
 use super::LIMIT;
-use crate::client::{Client, socket_path};
-use crate::console::{complain, print};
-use crate::likeness::{ClosestMatch, closest};
-use crate::prediction::render_course;
+use crate::cluster::client::{Client, socket_path};
+use crate::command_line::similar_names::{ClosestMatch, closest};
+use crate::terminal::console::{complain, print};
+use crate::terminal::prediction::render_course;
 
 /// No response, or unknown member.
 const EXIT_UNKNOWN: u8 = 255;
@@ -34,7 +34,7 @@ pub(super) fn show(node: &str, json: bool) -> u8 {
 }
 
 fn predict(node: &str) -> Result<Prediction, String> {
-    let mut client = Client::connect(&socket_path(), LIMIT).map_err(|error| shared::chain(&error))?;
+    let mut client = Client::connect(&socket_path(), LIMIT).map_err(|error| model::chain(&error))?;
     let assumption = Assumption::NodeLost { node: NodeName::from(node) };
     let prediction = match client.ask(&SocketRequest::Predict { assumption }, LIMIT) {
         Ok(Reply::Prediction { prediction }) => *prediction,
@@ -46,10 +46,12 @@ fn predict(node: &str) -> Result<Prediction, String> {
                     .into(),
             );
         }
-        Err(error) => return Err(shared::chain(&error)),
+        Err(error) => return Err(model::chain(&error)),
     };
     match &prediction.refused {
-        Some(refusal) => Err(crate::clustat::waiting::after(format!("{}{}", refusal.text, meant(&mut client, node)))),
+        Some(refusal) => {
+            Err(crate::cluster::wait_reasons::after(format!("{}{}", refusal.text, meant(&mut client, node))))
+        }
         None => Ok(prediction),
     }
 }

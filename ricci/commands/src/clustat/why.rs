@@ -2,17 +2,17 @@
 
 use std::fmt::Write as _;
 
-use shared::ids::ServiceName;
-use shared::socket::{Reply, SocketRequest};
-use shared::text::ServiceState;
-use shared::why::{Explanation, NodeEligibility, Test, TestOutcome};
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::ServiceName;
+use model::placement::why::{Explanation, NodeEligibility, Test, TestOutcome};
+use model::rhel6_text::ServiceState;
 
 use super::LIMIT;
 use super::facts::phase_gap;
-use crate::client::{Client, socket_path};
-use crate::clustat::waiting;
-use crate::console::{complain, print};
-use crate::likeness::closest_service;
+use crate::cluster::client::{Client, socket_path};
+use crate::cluster::wait_reasons;
+use crate::command_line::similar_names::closest_service;
+use crate::terminal::console::{complain, print};
 
 /// No response, or unknown service or node.
 const EXIT_UNKNOWN: u8 = 255;
@@ -24,7 +24,7 @@ pub(super) fn show(service: &str, node: Option<&str>, json: bool) -> u8 {
     let ask = SocketRequest::Explain { service: name.clone() };
     let mut client = match Client::connect(&socket_path(), LIMIT) {
         Ok(client) => client,
-        Err(error) => return refuse(&shared::chain(&error)),
+        Err(error) => return refuse(&model::chain(&error)),
     };
     let mut explanation = match client.ask(&ask, LIMIT) {
         Ok(Reply::Explanation { explanation }) => *explanation,
@@ -34,7 +34,7 @@ pub(super) fn show(service: &str, node: Option<&str>, json: bool) -> u8 {
                 "unexpected response from rgmanager; check that rgmanager and this command have the same version",
             );
         }
-        Err(error) => return refuse(&shared::chain(&error)),
+        Err(error) => return refuse(&model::chain(&error)),
     };
     if let Some(node) = node {
         if explanation.nodes.iter().all(|known| known.node.as_str() != node) {
@@ -58,7 +58,7 @@ pub(super) fn show(service: &str, node: Option<&str>, json: bool) -> u8 {
 fn unexplained(client: &mut Client, name: &ServiceName, error: String) -> String {
     let Ok(Reply::Status { status }) = client.ask(&SocketRequest::Status, LIMIT) else { return error };
     if let Some(gap) = phase_gap(status.phase) {
-        return waiting::or(format!("{gap}; find the cause with: clustat --diagnose"));
+        return wait_reasons::or(format!("{gap}; find the cause with: clustat --diagnose"));
     }
     let known = status.services.iter().map(|service| &service.name);
     let one = closest_service(name, known).filter(|_| status.service(name).is_none());
@@ -104,10 +104,10 @@ fn render_tests(text: &mut String, tests: &[Test]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use shared::ids::NodeName;
-    use shared::placement::{NodeRating, RatingLevel, RatingReason};
-    use shared::status::Reason;
-    use shared::why::{NodeExplanation, NodeTargets};
+    use model::ids::NodeName;
+    use model::placement::why::{NodeExplanation, NodeTargets};
+    use model::placement::{NodeRating, RatingLevel, RatingReason};
+    use model::status::Reason;
 
     #[test]
     fn explanation_lists_every_check() {

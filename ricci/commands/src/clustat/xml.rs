@@ -3,12 +3,12 @@
 
 use std::fmt::Write as _;
 
-use shared::conf::document::escape_attribute as escape;
-use shared::status::{NodeStatus, ServiceStatus};
+use model::conf::document::escape_attribute as escape;
+use model::status::{NodeStatus, ServiceStatus};
 
 use super::page::{Page, runs_rgmanager};
 use super::text::owner_name;
-use crate::clock::Zone;
+use crate::terminal::clock::Zone;
 
 /// Version of the format.
 const FORMAT_VERSION: &str = "4.1.1";

@@ -11,21 +11,22 @@ mod risks;
 
 use std::process::ExitCode;
 
-use management::judgement::health::{failed_trials, file_warnings};
-use shared::feature::Feature;
-use shared::ids::{NodeName, ServiceName};
-use shared::status::{ClusterStatus, Command, Request};
-use shared::text::ResultCode;
+use management::health::{failed_trials, file_warnings};
+use model::feature::Feature;
+use model::ids::{NodeName, ServiceName};
+use model::rhel6_text::ResultCode;
+use model::status::{ClusterStatus, Command, Request};
 
 pub use self::options::DEFINITION;
 use self::options::{Action, CliAction, Job, LockAction, Output, parse};
 use self::progress::Progress;
-use super::console::{complain, print};
-use super::likeness::{ClosestMatch, closest, closest_service};
-use super::request::{
+use super::VERSION;
+use super::cluster::request::{
     ConnectError, RequestError, RequestResponse, RequestResult, ask_status, carry_out, connect, request, warn_of_trials,
 };
-use super::{VERSION, getopt};
+use super::command_line::getopt;
+use super::command_line::similar_names::{ClosestMatch, closest, closest_service};
+use super::terminal::console::{complain, print};
 
 const USAGE: &str = "\
 usage: clusvcadm [action] [options]

@@ -1,13 +1,13 @@
 //! Command line parser of `clusvcadm` (rhel6.md#clusvcadm-options). `-l`, `-u` and `-S` stop the parser immediately.
 //! Of several other actions, the last one applies.
 
-use shared::ids::ServiceName;
+use model::ids::ServiceName;
 
 use super::risks::RiskOptions;
-use crate::definition::{
+use crate::command_line::definition::{
     ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, long, long_value, value, version,
 };
-use crate::getopt::{Getopt, Item};
+use crate::command_line::getopt::{Getopt, Item};
 
 const SERVICE: CompletionSource = CompletionSource::Live(ClusterNameKind::Services);
 const MEMBER: CompletionSource = CompletionSource::Live(ClusterNameKind::Nodes);

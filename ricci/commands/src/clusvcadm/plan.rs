@@ -1,14 +1,14 @@
 //! `clusvcadm --plan`: predicts the result of a request. Changes nothing.
 
-use shared::socket::{Reply, SocketRequest};
-use shared::status::Command;
-use shared::why::{Assumption, Prediction};
+use model::control_socket::{Reply, SocketRequest};
+use model::placement::why::{Assumption, Prediction};
+use model::status::Command;
 
 use super::options::Output;
-use crate::client::Client;
-use crate::console::print;
-use crate::prediction::render_course;
-use crate::request::{QUICK, RequestError, no_reply, unexpected};
+use crate::cluster::client::Client;
+use crate::cluster::request::{QUICK, RequestError, no_reply, unexpected};
+use crate::terminal::console::print;
+use crate::terminal::prediction::render_course;
 
 /// Prints the prediction and returns the exit code: 0, or 1 if the request would be refused.
 pub(super) fn show(client: &mut Client, command: Command, output: Output) -> Result<u8, RequestError> {

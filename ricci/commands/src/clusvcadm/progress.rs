@@ -4,14 +4,14 @@
 use std::io::{IsTerminal, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use shared::ids::ServiceName;
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{ClusterStatus, Reason, ResourceState, ServiceStatus};
-use shared::text::ServiceState;
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::ServiceName;
+use model::rhel6_text::ServiceState;
+use model::status::{ClusterStatus, Reason, ResourceState, ServiceStatus};
 
-use crate::client::{Client, socket_path};
-use crate::console::terminal_width;
-use crate::request::QUICK;
+use crate::cluster::client::{Client, socket_path};
+use crate::cluster::request::QUICK;
+use crate::terminal::console::terminal_width;
 
 /// The status stream sends at least a keep-alive within this time.
 const SILENCE_LIMIT: std::time::Duration = std::time::Duration::from_secs(60);
@@ -64,7 +64,7 @@ fn watch(service: &ServiceName, draw: impl Fn(&str) -> bool) {
     let mut shown = String::new();
     while let Ok(Reply::Stream { stream }) = reply {
         match (&mut status, stream) {
-            (_, shared::status::StreamItem::Whole { status: whole, .. }) => status = Some(*whole),
+            (_, model::status::StreamItem::Whole { status: whole, .. }) => status = Some(*whole),
             (Some(status), item) => status.apply(&item),
             (None, _) => return,
         }
@@ -95,8 +95,8 @@ pub(super) fn step_text(service: &ServiceStatus) -> String {
 
 #[cfg(test)]
 mod tests {
-    use shared::ids::{NodeName, ResourceName, Time};
-    use shared::status::ResourceStatus;
+    use model::ids::{NodeName, ResourceName, Time};
+    use model::status::ResourceStatus;
 
     use super::*;
 

@@ -1,16 +1,16 @@
 //! `clusvcadm --rebalance`: shows the moves that would bring services to better nodes. With `--apply` it then sends
 //! them as ordinary requests, one after the other.
 
-use shared::socket::{Reply, SocketRequest};
-use shared::why::{Assumption, PredictedChange, Prediction};
+use model::control_socket::{Reply, SocketRequest};
+use model::placement::why::{Assumption, PredictedChange, Prediction};
 
 use super::DEFINITION;
 use super::options::Output;
-use crate::client::Client;
-use crate::console::{complain, print};
-use crate::request::{
+use crate::cluster::client::Client;
+use crate::cluster::request::{
     ConnectError, QUICK, RequestError, ask_status, carry_out, connect, no_reply, request, warn_of_trials,
 };
+use crate::terminal::console::{complain, print};
 
 fn open() -> Result<Client, RequestError> {
     connect().map_err(|error| match error {

@@ -1,15 +1,15 @@
 //! `clusvcadm --accept-risk` and `--reopen-risk`.
 
-use management::judgement::health::{Observation, Records, health, risks_of_checks};
-use shared::feature::Feature;
-use shared::risks::{AcceptedRisk, DAYS_MAX, meant};
-use shared::socket::{Reply, SocketRequest};
+use management::health::{Observation, Records, health, risks_of_checks};
+use model::control_socket::{Reply, SocketRequest};
+use model::feature::Feature;
+use model::status::risks::{AcceptedRisk, DAYS_MAX, meant};
 
 use super::options::Output;
-use crate::client::ACCEPT_LIMIT;
-use crate::clock;
-use crate::console::{complain, print};
-use crate::request::{ConnectError, RequestError, ask_status, connect};
+use crate::cluster::client::ACCEPT_LIMIT;
+use crate::cluster::request::{ConnectError, RequestError, ask_status, connect};
+use crate::terminal::clock;
+use crate::terminal::console::{complain, print};
 
 const DAYS_DEFAULT: u64 = 30;
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -60,7 +60,7 @@ pub(super) fn run(RiskOptions { risk, reason, days }: RiskOptions, output: Outpu
     for change in keys.into_iter().flat_map(|key| AcceptedRisk { key, ..risk.clone() }.changes(now)) {
         match client
             .ask(&SocketRequest::SetAttribute { change }, ACCEPT_LIMIT)
-            .map_err(|error| fail(&shared::chain(&error)))?
+            .map_err(|error| fail(&model::chain(&error)))?
         {
             Reply::Done => {}
             Reply::Error { text } => return Err(fail(&text)),

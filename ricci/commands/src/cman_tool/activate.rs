@@ -4,17 +4,17 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use shared::conf::validation::only_agents_refuse;
-use shared::conf::{Severity, load};
-use shared::ids::ConfVersion;
-use shared::socket::{PutConfResult, Reply, SocketRequest};
+use model::conf::agent_validation::only_agents_refuse;
+use model::conf::{Severity, load};
+use model::control_socket::{PutConfResult, Reply, SocketRequest};
+use model::ids::ConfVersion;
 
 use super::options::ActivationOptions;
-use crate::client::{Client, socket_path};
+use crate::cluster::client::{Client, socket_path};
 
-use crate::conf_file::{default_path, news_of, read, render_findings};
-use crate::console::complain;
-use crate::stored_conf;
+use crate::cluster::conf_file::{default_path, news_of, read, render_findings};
+use crate::cluster::stored_conf;
+use crate::terminal::console::complain;
 
 /// Time limit for queries that rgmanager answers from memory.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
@@ -75,7 +75,7 @@ pub(super) fn activate(terms: ActivationOptions) -> Result<(), String> {
                     format!("{}:{}: {}; {}", finding.place.line, finding.place.column, finding.text, finding.hint)
                 })
                 .collect();
-            Err(crate::clustat::waiting::after(format!(
+            Err(crate::cluster::wait_reasons::after(format!(
                 "the cluster rejected version {version}; nothing was changed:\n{}{what_to_do}",
                 told.join("\n")
             )))
@@ -87,7 +87,7 @@ pub(super) fn activate(terms: ActivationOptions) -> Result<(), String> {
 /// cluster.conf, or the version of it that a client of the original protocol has stored.
 fn newest() -> Result<(PathBuf, String), String> {
     let (path, stored_path) = (default_path(), stored_conf::path());
-    let text = read(&path).map_err(|error| shared::chain(&error))?;
+    let text = read(&path).map_err(|error| model::chain(&error))?;
     let stored = read(&stored_path).unwrap_or_default();
     Ok(match stored_conf::pending(&stored, Some(&text)) {
         Some(stored) => (stored_path, stored.to_owned()),
@@ -96,7 +96,7 @@ fn newest() -> Result<(PathBuf, String), String> {
 }
 
 fn ask_in_force() -> Result<(Client, ConfVersion, String), String> {
-    let mut client = Client::connect(&socket_path(), ANSWER_LIMIT).map_err(|error| shared::chain(&error))?;
+    let mut client = Client::connect(&socket_path(), ANSWER_LIMIT).map_err(|error| model::chain(&error))?;
     let (version, text) = in_force(&mut client)?;
     Ok((client, version, text))
 }
@@ -127,9 +127,9 @@ fn ask(client: &mut Client, ask: &SocketRequest) -> Result<Reply, String> {
     let is_change = matches!(ask, SocketRequest::PutConf { .. });
     match if is_change { client.put_conf(ask) } else { client.ask(ask, ANSWER_LIMIT) } {
         Ok(Reply::PermissionDenied) => Err("Permission denied; run this command as root".into()),
-        Ok(Reply::Error { text }) => Err(crate::clustat::waiting::after(text)),
+        Ok(Reply::Error { text }) => Err(crate::cluster::wait_reasons::after(text)),
         Ok(reply) => Ok(reply),
-        Err(error) => Err(shared::chain(&error)),
+        Err(error) => Err(model::chain(&error)),
     }
 }
 

@@ -3,16 +3,17 @@
 
 use std::time::Duration;
 
-use shared::conf::Document;
-use shared::ids::{NodeId, NodeName};
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{ClusterStatus, Fact, FactKind, Phase, StreamItem, Subject};
+use model::conf::Document;
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::{NodeId, NodeName};
+use model::status::{ClusterStatus, Fact, FactKind, Phase, StreamItem, Subject};
 
 use super::layout::{Facts, NodeFacts};
-use crate::client::ask_once;
-use crate::clock::Zone;
-use crate::conf_file::{default_path, read};
-use crate::{fence_domain, members};
+use crate::cluster::client::ask_once;
+use crate::cluster::conf_file::{default_path, read};
+use crate::cluster::{members, time_limit};
+use crate::fencing::fence_domain;
+use crate::terminal::clock::Zone;
 use node::corosync::Value;
 use node::corosync::query::{self, QueryError};
 
@@ -81,7 +82,7 @@ pub(super) fn no_corosync(error: &QueryError) -> String {
     } else {
         "start the cluster with 'systemctl start rgmanager'"
     };
-    format!("Cannot open connection to cman, is it running ? ({}); {advice}", shared::chain(error))
+    format!("Cannot open connection to cman, is it running ? ({}); {advice}", model::chain(error))
 }
 
 /// Runs a corosync query.
@@ -97,7 +98,7 @@ pub(crate) fn block_on<T>(question: impl Future<Output = T>) -> Result<T, String
 }
 
 async fn of_corosync(limit: Duration) -> Result<Facts, QueryError> {
-    let limit = crate::time_limit::query_limit(limit);
+    let limit = time_limit::query_limit(limit);
     let keys = ["totem.cluster_name", "nodelist.node.", "runtime.members.", "quorum.two_node"];
     let (votes, values) = tokio::join!(query::votes(limit), query::values_with(&keys, limit));
     let (votes, values) = (votes?, values?);
@@ -183,8 +184,8 @@ fn addresses_in(text: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use shared::ids::Time;
-    use shared::status::FactSeverity;
+    use model::ids::Time;
+    use model::status::FactSeverity;
 
     use super::*;
 

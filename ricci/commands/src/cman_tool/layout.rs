@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use shared::ids::{ConfVersion, NodeId, NodeName};
+use model::ids::{ConfVersion, NodeId, NodeName};
 
 /// Protocol version of the last cman release. Scripts split this line at spaces.
 pub const PROTOCOL: &str = "6.2.0";

@@ -5,10 +5,10 @@
 //! subcommands print a one-sentence explanation and exit with 1.
 
 mod activate;
+mod corosync_requests;
 mod facts;
 pub mod layout;
 mod options;
-mod orders;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -17,9 +17,11 @@ pub(super) use self::facts::block_on;
 use self::layout::{render_nodes, render_status, render_version};
 pub use self::options::DEFINITION;
 use self::options::{CliAction, parse};
-use super::console::{complain, print};
-use super::fence_domain::render_domain;
-use super::{VERSION, getopt, rgmanager_status};
+use super::VERSION;
+use super::cluster::rgmanager_status;
+use super::command_line::getopt;
+use super::fencing::fence_domain::render_domain;
+use super::terminal::console::{complain, print};
 use node::corosync::query;
 
 /// Time limit for queries.
@@ -77,7 +79,7 @@ fn run(parsed: CliAction) -> Result<(String, u8), String> {
         CliAction::Nodes(view) => {
             let facts = facts::collect(LIMIT)?;
             let text = render_nodes(&facts, &view);
-            text.map(|text| (text, 0)).ok_or_else(|| orders::no_node(&facts, &view.only.unwrap_or_default()))
+            text.map(|text| (text, 0)).ok_or_else(|| corosync_requests::no_node(&facts, &view.only.unwrap_or_default()))
         }
         CliAction::Services => Ok((render_domain(&rgmanager_status::ask(LIMIT)?), 0)),
         CliAction::Version => {
@@ -86,10 +88,10 @@ fn run(parsed: CliAction) -> Result<(String, u8), String> {
         }
         CliAction::Activate(terms) => activate::activate(terms).map(done),
         CliAction::Wait { quorate, limit } => Ok((String::new(), wait(quorate, limit)?)),
-        CliAction::Expected(votes) => orders::set_expected(votes).map(done),
-        CliAction::Votes { votes, node } => orders::set_votes(votes, node.as_deref()).map(done),
-        CliAction::Kill(nodes) => orders::kill(&nodes).map(done),
-        CliAction::Leave => orders::leave().map(done),
+        CliAction::Expected(votes) => corosync_requests::set_expected(votes).map(done),
+        CliAction::Votes { votes, node } => corosync_requests::set_votes(votes, node.as_deref()).map(done),
+        CliAction::Kill(nodes) => corosync_requests::kill(&nodes).map(done),
+        CliAction::Leave => corosync_requests::leave().map(done),
         CliAction::ProgramVersion => Ok((format!("cman_tool {VERSION}\n"), 0)),
         CliAction::Usage => Ok((USAGE.to_owned(), 0)),
         CliAction::Refused { sentence, usage: true } => Err(format!("{sentence}\n{}", USAGE.trim_end())),

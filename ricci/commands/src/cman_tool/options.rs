@@ -4,8 +4,10 @@
 use std::time::Duration;
 
 use super::layout::{Column, NodesView};
-use crate::definition::{ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, value, version};
-use crate::getopt::{Getopt, Item};
+use crate::command_line::definition::{
+    ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, value, version,
+};
+use crate::command_line::getopt::{Getopt, Item};
 
 /// `-D`: how to handle errors reported by resource agents.
 const WORDS_OF_D: [&str; 3] = ["fail", "warn", "none"];

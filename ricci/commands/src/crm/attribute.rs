@@ -1,6 +1,6 @@
 //! `crm_attribute`, `crm_master` and `attrd_updater`: read, set and delete one attribute.
 
-use shared::attributes::{AttributeChange, Scope, score_name};
+use model::attributes::{AttributeChange, Scope, score_name};
 
 use super::arguments::{Arguments, OptionSpec};
 use super::{Cluster, Code, CrmError, Effect};

@@ -14,13 +14,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
-use shared::attributes::{AttributeChange, Attributes};
-use shared::ids::NodeName;
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{ClusterStatus, NodeStatus};
+use model::attributes::{AttributeChange, Attributes};
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::NodeName;
+use model::status::{ClusterStatus, NodeStatus};
 
-use crate::client::{ACCEPT_LIMIT, AskError, Client, socket_path};
-use crate::console::{complain, print};
+use crate::cluster::client::{ACCEPT_LIMIT, AskError, Client, socket_path};
+use crate::terminal::console::{complain, print};
 
 /// The names of the tools.
 pub const TOOLS: [&str; 7] =

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use shared::attributes::{ROLE_PREFIX, Role};
-use shared::status::{Membership, NodeStatus};
+use model::attributes::{ROLE_PREFIX, Role};
+use model::status::{Membership, NodeStatus};
 
 use super::arguments::{Arguments, OptionSpec};
 use super::{Cluster, CrmError, Effect};

@@ -1,7 +1,7 @@
 //! `crm_resource`: where the copies of a `<replicated>` run, and bans.
 
-use shared::attributes::{AttributeChange, Role, Scope, ban_name};
-use shared::ids::NodeName;
+use model::attributes::{AttributeChange, Role, Scope, ban_name};
+use model::ids::NodeName;
 
 use super::arguments::{Arguments, OptionSpec};
 use super::{Cluster, CrmError, Effect};

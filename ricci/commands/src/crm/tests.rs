@@ -82,7 +82,7 @@ fn calls_of_the_sap_agents_are_answered() {
 #[test]
 fn status_as_xml_has_one_line_for_each_node_and_copy() {
     let text = call(&mut cluster(), "crm_mon -1X");
-    assert!(shared::conf::Document::parse(&text).0.is_well_formed(), "{text}");
+    assert!(model::conf::Document::parse(&text).0.is_well_formed(), "{text}");
     let count = |parts: [&str; 2]| text.lines().filter(|line| parts.iter().all(|part| line.contains(part))).count();
     assert_eq!(count(["<resource id=\"db\"", "role=\"Master\" active=\"true\""]), 1);
     assert_eq!([count(["<node name=", "online=\"true\""]), count(["node3", "unclean=\"true\""])], [2, 1]);

@@ -4,21 +4,21 @@ use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use shared::conf::corosync::detection_ms;
-use shared::conf::load_view;
-use shared::conf::model::Conf;
-use shared::ids::NodeName;
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{ClusterStatus, Membership, NodeStatus, TargetStatus};
-use shared::text::ServiceState;
+use model::conf::cluster::corosync::detection_ms;
+use model::conf::load_view;
+use model::conf::types::Conf;
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::NodeName;
+use model::rhel6_text::ServiceState;
+use model::status::{ClusterStatus, Membership, NodeStatus, TargetStatus};
 
 use super::is_home;
 use crate::VERSION;
-use crate::client::{AskError, ask_once};
+use crate::cluster::client::{AskError, ask_once};
 use crate::cman_tool::block_on;
-use crate::console::{complain, print};
-use crate::definition::{ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, version};
-use crate::getopt::{self, Getopt, Item};
+use crate::command_line::definition::{ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, version};
+use crate::command_line::getopt::{self, Getopt, Item};
+use crate::terminal::console::{complain, print};
 use node::corosync::query::{self, Link, NodeLinks};
 
 /// As in Heartbeat, the whole command times out after this long.
@@ -178,7 +178,7 @@ fn run(job: &Job) -> Result<StatusOutput, StatusError> {
 }
 
 fn without_status(job: &Job, error: &AskError) -> Result<StatusOutput, StatusError> {
-    let reason = shared::chain(error);
+    let reason = model::chain(error);
     match (error, job.subcommand.as_str()) {
         (AskError::Late { .. }, _) => Err(StatusError(reason, EXIT_TIMEOUT)),
         (AskError::NotRunning { .. }, "hbstatus") => {
@@ -306,7 +306,7 @@ fn client_state(node: &NodeStatus, client: &str) -> (&'static str, u8) {
 
 fn ask_links() -> Result<Vec<NodeLinks>, StatusError> {
     let links = block_on(query::link_status(LIMIT)).map_err(|error| StatusError(error, EXIT_OTHER))?;
-    links.map_err(|error| StatusError(shared::chain(&error), EXIT_OTHER))
+    links.map_err(|error| StatusError(model::chain(&error), EXIT_OTHER))
 }
 
 fn of_name<'l>(links: &'l [NodeLinks], name: &NodeName) -> &'l [Link] {
@@ -363,7 +363,7 @@ fn ask_conf() -> Result<Conf, StatusError> {
             load_view(&text).ok_or_else(|| StatusError("cluster.conf is invalid".into(), EXIT_OTHER))
         }
         Ok(_) => Err(StatusError("this node has no configuration yet".into(), EXIT_OTHER)),
-        Err(error) => Err(StatusError(shared::chain(&error), EXIT_OTHER)),
+        Err(error) => Err(StatusError(model::chain(&error), EXIT_OTHER)),
     }
 }
 

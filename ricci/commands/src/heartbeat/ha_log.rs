@@ -7,18 +7,18 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use shared::ids::Time;
-use shared::sentence::{Sentence, Value, fill};
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{Fact, FactSeverity, StreamItem, StreamPosition};
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::Time;
+use model::sentence::{Sentence, Value, fill};
+use model::status::{Fact, FactSeverity, StreamItem, StreamPosition};
 
 use crate::VERSION;
-use crate::client::{AskError, Client, socket_path};
-use crate::clock::Zone;
-use crate::console::{complain, print};
-use crate::definition::{CompletionSource, Definition, HELP, Operands, long, version};
-use crate::getopt::{self, Getopt, Item};
-use crate::request::QUICK;
+use crate::cluster::client::{AskError, Client, socket_path};
+use crate::cluster::request::QUICK;
+use crate::command_line::definition::{CompletionSource, Definition, HELP, Operands, long, version};
+use crate::command_line::getopt::{self, Getopt, Item};
+use crate::terminal::clock::Zone;
+use crate::terminal::console::{complain, print};
 
 /// The status stream sends at least a keep-alive within this time.
 const SILENCE_LIMIT: Duration = Duration::from_secs(60);
@@ -105,7 +105,7 @@ struct Reader {
 impl Reader {
     /// Prints the recent events, or all new ones until the connection is lost.
     fn read(&mut self, follows: bool) -> Result<(), String> {
-        let failed = |error: AskError| shared::chain(&error);
+        let failed = |error: AskError| model::chain(&error);
         let mut client = Client::connect(&socket_path(), QUICK).map_err(failed)?;
         let mut reply = client.ask(&SocketRequest::Watch { since: self.since.clone() }, QUICK).map_err(failed)?;
         loop {
@@ -167,10 +167,10 @@ fn in_words_of_heartbeat(sentence: &Sentence) -> Option<String> {
 mod tests {
     use std::path::Path;
 
-    use shared::ids::{NodeName, ServiceName};
-    use shared::sentence;
-    use shared::status::{FactKind, Reason, Subject};
-    use shared::text::ServiceState;
+    use model::ids::{NodeName, ServiceName};
+    use model::rhel6_text::ServiceState;
+    use model::sentence;
+    use model::status::{FactKind, Reason, Subject};
 
     use super::*;
 

@@ -9,13 +9,13 @@ mod moves;
 pub mod standby;
 pub mod takeover;
 
-use shared::conf::load_view;
-use shared::conf::model::{Conf, Service};
-use shared::ids::NodeName;
-use shared::socket::{Reply, SocketRequest};
+use model::conf::load_view;
+use model::conf::types::{Conf, Service};
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::NodeName;
 
-use super::client::Client;
-use super::request::{QUICK, RequestError, no_reply, unexpected};
+use super::cluster::client::Client;
+use super::cluster::request::{QUICK, RequestError, no_reply, unexpected};
 
 /// Whether the node is a first choice of the service. Without a failover domain, every node is.
 fn is_home(conf: &Conf, service: &Service, node: &NodeName) -> bool {

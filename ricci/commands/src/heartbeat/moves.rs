@@ -3,22 +3,22 @@
 
 use std::process::ExitCode;
 
-use shared::conf::model::{Conf, Service};
-use shared::ids::{NodeName, ServiceName};
-use shared::placement::{RatingContext, RatingLevel, level};
-use shared::status::{ClusterStatus, Command, ServiceStatus};
-use shared::text::{ResultCode, ServiceState};
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeName, ServiceName};
+use model::placement::{RatingContext, RatingLevel, level};
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::status::{ClusterStatus, Command, ServiceStatus};
 
 use super::{ask_conf, is_home};
 use crate::VERSION;
-use crate::client::Client;
-use crate::clock::Zone;
-use crate::console::{complain, print};
-use crate::definition::{CompletionSource, Definition, HELP, Operands, OptionDefinition, long, version};
-use crate::getopt::{self, Getopt, Item};
-use crate::request::{
+use crate::cluster::client::Client;
+use crate::cluster::request::{
     ConnectError, RequestError, RequestResult, ask_status, await_result, carry_out, connect, request,
 };
+use crate::command_line::definition::{CompletionSource, Definition, HELP, Operands, OptionDefinition, long, version};
+use crate::command_line::getopt::{self, Getopt, Item};
+use crate::terminal::clock::Zone;
+use crate::terminal::console::{complain, print};
 
 /// A service was not moved, or rgmanager does not respond.
 const EXIT_NOT_MOVED: u8 = 2;

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use super::moves::{self, Direction, OPERANDS, OPTIONS};
-use crate::definition::Definition;
+use crate::command_line::definition::Definition;
 
 const USAGE: &str = "\
 usage: hb_takeover [all | foreign | local | failback] [--wait]

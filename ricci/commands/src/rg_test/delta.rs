@@ -1,12 +1,12 @@
 //! Output of `rg_test delta`: both resource trees with marks, then the resources that stop and start.
-//! `shared::conf::delta` compares the configurations.
+//! `model::conf::changes::delta` compares the configurations.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use shared::conf::delta::{Delta, ServiceChange, ServiceDelta};
-use shared::conf::model::Conf;
-use shared::ids::{ResourceName, ServiceName};
+use model::conf::changes::delta::{Delta, ServiceChange, ServiceDelta};
+use model::conf::types::Conf;
+use model::ids::{ResourceName, ServiceName};
 
 use super::describe::{Marks, render_trees};
 

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use shared::agents::kinds::{Attribute, AttributeMapping, ResourceKind, Runs};
-use shared::agents::mapping::{self, kinds};
-use shared::conf::model::{Conf, Domain, GlobalResource, Resource, Service};
-use shared::conf::secret::{MASK, is_secret};
-use shared::ids::{ResourceName, ServiceName};
+use model::agents::kinds::{Attribute, AttributeMapping, ResourceKind, Runs};
+use model::agents::mapping::{self, kinds};
+use model::conf::secrets::masking::{MASK, is_secret};
+use model::conf::services::placement;
+use model::conf::types::{Conf, Domain, GlobalResource, Resource, Service};
+use model::ids::{ResourceName, ServiceName};
 
 /// Shared resources, trees and failover domains.
 pub fn render_conf(conf: &Conf) -> String {
@@ -73,7 +74,7 @@ fn render_service(out: &mut String, service: &Service, marks: &Marks) {
         field("restart_expire_time", &(service.restart_expire_ms / 1000).to_string());
     }
     if !service.depend.is_empty() {
-        field("depend", &shared::conf::placement::write_names(&service.depend));
+        field("depend", &placement::write_names(&service.depend));
         field("depend_mode", if service.depend_hard { "hard" } else { "soft" });
     }
     if service.copies {

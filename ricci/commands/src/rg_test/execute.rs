@@ -8,14 +8,14 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use shared::conf::model::{Conf, Resource, Service};
-use shared::socket::{Reply, SocketRequest};
-use shared::text::ServiceState;
+use model::conf::types::{Conf, Resource, Service};
+use model::control_socket::{Reply, SocketRequest};
+use model::rhel6_text::ServiceState;
 
 use super::noop::{NotFound, Operation, resources};
-use crate::client::{AskError, ask_once};
-use crate::console::{complain, print};
-use rgmanager::by_hand::{self, Step, Verb};
+use crate::cluster::client::{AskError, ask_once};
+use crate::terminal::console::{complain, print};
+use rgmanager::resources::without_cluster::{self, Step, Verb};
 
 /// Time limit for the cluster status.
 const STATUS_LIMIT: Duration = Duration::from_secs(5);
@@ -75,7 +75,7 @@ async fn run(conf: &Conf, service: &Service, order: &[&Resource], operation: Ope
             }
         }
     };
-    by_hand::run(conf, &service.name, order, verb, told).await
+    without_cluster::run(conf, &service.name, order, verb, told).await
 }
 
 /// `Err` if the cluster manages the service.

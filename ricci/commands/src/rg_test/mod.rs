@@ -12,20 +12,21 @@ mod rank;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use shared::conf::delta::Delta;
-use shared::conf::model::Conf;
-use shared::conf::{LoadedConf, Severity, load};
+use model::conf::changes::delta::Delta;
+use model::conf::types::Conf;
+use model::conf::{LoadedConf, Severity, load};
 
 pub use self::delta::render_delta;
 pub use self::describe::{render_conf, render_rules};
 pub use self::noop::{NotFound, Operation, render_noop};
 pub use self::rank::{ArgumentError, RankOptions, RankedNode, rank, render_rank};
-use super::conf_file::{read, render_findings};
-use super::console::{complain, print};
-use super::definition::{
+use super::VERSION;
+use super::cluster::conf_file::{read, render_findings};
+use super::command_line::definition::{
     ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, long_value, value, version,
 };
-use super::{VERSION, getopt};
+use super::command_line::getopt;
+use super::terminal::console::{complain, print};
 
 const USAGE: &str = "\
 usage: rg_test test FILE
@@ -253,7 +254,7 @@ fn loaded(file: &std::path::Path, least: Severity) -> Option<LoadedConf> {
     let text = match read(file) {
         Ok(text) => text,
         Err(error) => {
-            complain(&format!("rg_test: {}", shared::chain(&error)));
+            complain(&format!("rg_test: {}", model::chain(&error)));
             return None;
         }
     };

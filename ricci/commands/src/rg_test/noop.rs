@@ -1,9 +1,9 @@
-//! Output of `rg_test noop`: the order in which resources start, stop or are checked. `shared::tree` determines the
-//! order.
+//! Output of `rg_test noop`: the order in which resources start, stop or are checked.
+//! `model::conf::services::start_order` determines the order.
 
-use shared::conf::model::{Conf, Resource, Service};
-use shared::ids::{ResourceName, ServiceName};
-use shared::tree::{child_start_order, child_stop_order, start_order, stop_order};
+use model::conf::services::start_order::{child_start_order, child_stop_order, start_order, stop_order};
+use model::conf::types::{Conf, Resource, Service};
+use model::ids::{ResourceName, ServiceName};
 
 /// The simulated operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,12 +1,12 @@
-//! `rg_test rank`: ranks the nodes for a service in a hypothetical situation. Uses `shared::placement`, as the engine
+//! `rg_test rank`: ranks the nodes for a service in a hypothetical situation. Uses `model::placement`, as the engine
 //! does.
 
 use std::fmt::Write as _;
 
+use model::conf::types::Conf;
+use model::ids::{NodeId, NodeName, ServiceName};
+use model::placement::{NodeRating, RatingContext, evaluate};
 use serde::Serialize;
-use shared::conf::model::Conf;
-use shared::ids::{NodeId, NodeName, ServiceName};
-use shared::placement::{NodeRating, RatingContext, evaluate};
 
 /// The situation from the command line.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -1,8 +1,8 @@
 //! The events that corosync reports, as plain data. Created by `ffi`, sent by the actor, used by the daemon's driver
 //! and by `cpg_trace`.
 
+use model::ids::NodeId;
 use serde::Serialize;
-use shared::ids::NodeId;
 
 /// One process in the group. The pid distinguishes a restarted daemon from its predecessor on the same node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]

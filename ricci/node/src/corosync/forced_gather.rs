@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use model::ids::NodeId;
 use rustix::process::{Flock, FlockType, fcntl_getlk};
-use shared::ids::NodeId;
 
 use super::ffi::{CallError, Cmap, Map, Value, VoteQuorum};
 use super::query::{QueryError, ask};

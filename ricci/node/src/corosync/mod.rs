@@ -5,8 +5,12 @@
 //! which corosync reported them. `ricci` and the commands use [`query`] for single queries. This module makes no
 //! decisions and does not interpret messages. docs/reference/corosync-events.md describes the guaranteed order of
 //! events.
+//!
+//! `conf` creates corosync.conf, with the `addresses` of the nodes.
 
 mod actor;
+pub mod addresses;
+pub mod conf;
 mod event;
 #[expect(unsafe_code, reason = "the corosync libraries are C; this is the only room that talks to them")]
 mod ffi;

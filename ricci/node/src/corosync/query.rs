@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use model::ids::{NodeId, NodeName};
 use serde::Serialize;
-use shared::ids::{NodeId, NodeName};
 use tokio::sync::mpsc;
 
 use super::ffi::{CallError, Cfg, Cmap, Map, Quorum, STALL_LIMIT, Value, VoteQuorum, on_stall};

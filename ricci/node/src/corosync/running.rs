@@ -5,9 +5,9 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use shared::conf::corosync::DIGEST_KEY;
-use shared::conf::watchdog::CorosyncTimes;
-use shared::ids::NodeId;
+use model::conf::cluster::corosync::DIGEST_KEY;
+use model::conf::cluster::watchdog::CorosyncTimes;
+use model::ids::NodeId;
 
 use super::Value;
 use super::query::{self, QueryError};

@@ -7,7 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use shared::conf::watchdog::CorosyncTimes;
+use model::conf::cluster::watchdog::CorosyncTimes;
 
 use super::ffi::{CallError, Cmap, Map, STALL_LIMIT, Synchronization, Value, VoteQuorum, is_readable, on_stall};
 use super::running::{RuntimeConf, TIME_KEYS};

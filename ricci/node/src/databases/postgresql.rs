@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use shared::conf::database::Database;
+use model::conf::services::databases::Database;
 
 use super::{Contents, entries};
 

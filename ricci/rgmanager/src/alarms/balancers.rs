@@ -5,17 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use management::setup::balancer::{TABLE, read_table, without_server};
-use node::files::off_loop;
-use shared::agents::mapping;
-use shared::conf::model::Conf;
-use shared::ids::ServiceName;
-use shared::sentence;
-use shared::status::{Alarm, AlarmKind};
-use shared::tree::start_order;
+use model::agents::mapping;
+use model::conf::services::start_order::start_order;
+use model::conf::types::Conf;
+use model::ids::ServiceName;
+use model::sentence;
+use model::status::{Alarm, AlarmKind};
+use node::atomic_files::off_loop;
 use tokio::sync::watch;
 
 use super::{AlarmReport, AlarmSource, Context};
-use crate::agents::instance;
+use crate::resources::agents::instance;
 
 /// The agent `lvs` keeps the configuration of each running load balancer here.
 const FOLDER: &str = "/run/cluster/lvs";

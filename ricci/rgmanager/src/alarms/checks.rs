@@ -4,22 +4,25 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::agents::sbd::SbdUse;
+use model::conf::cluster::network_work;
+use model::conf::types::Conf;
+use model::ids::{NodeId, Time};
+use model::sentence;
+use model::status::{Alarm, AlarmKind};
+use node::atomic_files::off_loop;
 use node::corosync::RuntimeConf;
-use node::files::off_loop;
-use node::managers::{self, Manager};
-use shared::agents::sbd::SbdUse;
-use shared::conf::model::Conf;
-use shared::ids::{NodeId, Time};
-use shared::sentence;
-use shared::status::{Alarm, AlarmKind};
+use node::fencing::sbd;
+use node::other_managers::{self, Manager};
 use tokio::sync::watch;
 
 use super::{AlarmReport, AlarmSource, Context};
-use crate::files::Paths;
-use crate::identity;
+use crate::conf::store::Paths;
+use crate::membership::identity;
 
 const EVERY: Duration = Duration::from_secs(3);
-/// A difference counts after this many checks in a row. corosync loads a new configuration within 7 s (`reload`).
+/// A difference counts after this many checks in a row. corosync loads a new configuration within 7 s
+/// (`corosync_reload`).
 const DIFFERENT_CHECKS: u32 = 4;
 
 /// The alarm for another cluster manager.
@@ -55,7 +58,7 @@ pub(super) async fn run(context: Context, local: NodeId, paths: Paths, conf: wat
                 }
             });
         }
-        let manager = off_loop(managers::running).await.map(|manager| other_manager(node, manager, now));
+        let manager = off_loop(other_managers::running).await.map(|manager| other_manager(node, manager, now));
         let alarms = manager.into_iter().chain(of_corosync.iter().cloned()).chain(of_sbd).collect();
         if context.reports.send(AlarmReport::Found(AlarmSource::Checks, alarms)).await.is_err() {
             return;
@@ -67,18 +70,18 @@ pub(super) async fn run(context: Context, local: NodeId, paths: Paths, conf: wat
 /// Planned work on the network does not end by itself, because the network may still be down.
 fn overdue_work(node: &str, conf: &Conf, now: Time) -> Option<Alarm> {
     let until = conf.totem.work.map(|work| work.until).filter(|until| *until < now)?;
-    let failover = shared::conf::network_work::slowest_failover_ms(conf).div_ceil(1000);
+    let failover = network_work::slowest_failover_ms(conf).div_ceil(1000);
     let cause =
         sentence!("The time for the work on the network is over, and a failover can still take {failover} s", failover);
     let advice = sentence!("If the work is done, run on {host}:", host = node);
-    let command = format!("ccs -h {} --networkwork end", shared::text::shell_word(node));
+    let command = format!("ccs -h {} --networkwork end", model::rhel6_text::shell_word(node));
     Some(Alarm::new(AlarmKind::Other, cause, Alarm::remedy_with(advice, command), until))
 }
 
 /// `fence_sbd` reports success even if no daemon reads the message.
 pub(crate) async fn check_sbd(node: &str, conf: Option<&Conf>, at: Time) -> Option<Alarm> {
     SbdUse::of_node(conf?.nodes.iter().find(|one| one.name.as_str() == node)?)?;
-    let daemon = off_loop(node::sbd::daemon).await;
+    let daemon = off_loop(sbd::daemon).await;
     if daemon.is_running && daemon.is_armed {
         return None;
     }

@@ -6,13 +6,13 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use model::sentence;
+use model::status::{Alarm, AlarmKind};
 use rustix::fs::{Access, Mode, OFlags, access, open};
 use rustix::io::Errno;
-use shared::sentence;
-use shared::status::{Alarm, AlarmKind};
 
 use super::{AlarmReport, AlarmSource, Context};
-use crate::files::Paths;
+use crate::conf::store::Paths;
 
 const EVERY: Duration = Duration::from_secs(2);
 /// A test does not wait for the disk, unless the file system itself is blocked.

@@ -1,11 +1,11 @@
 //! Shows the servers whose drop-ins cannot be written. systemd may start or restart them on its own.
 
-use shared::sentence;
-use shared::status::{Alarm, AlarmKind};
+use model::sentence;
+use model::status::{Alarm, AlarmKind};
 use tokio::sync::watch;
 
 use super::{AlarmReport, AlarmSource, Context};
-use crate::systemd::drop_ins::Faults;
+use crate::resources::systemd::drop_ins::Faults;
 
 /// A systemd that hangs is a fault of every server. Other alarms of the node must find room.
 const ALARMS_MAX: usize = 5;

@@ -9,21 +9,22 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::addresses::Addresses;
-use shared::agents::servers::{self, ConfiguredServer};
-use shared::conf::model::{Conf, Service};
-use shared::ids::{NodeName, ServiceName, Time};
-use shared::sentence;
-use shared::status::{Alarm, AlarmKind, ClusterStatus, Phase, ServiceStatus};
-use shared::text::ServiceState;
+use model::agents::servers::{self, ConfiguredServer};
+use model::conf::services::{overlap, start_order};
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeName, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::status::{Alarm, AlarmKind, ClusterStatus, Phase, ServiceStatus};
+use node::corosync::addresses::Addresses;
 use tokio::sync::{broadcast, mpsc, watch};
 
 use super::AlarmReport;
-use crate::address;
-use crate::kernel_events::{self, NodeChange};
-use crate::netlink::{self, OwnAddress};
+use crate::machine::netlink::{self, OwnAddress};
 use crate::options::Options;
-use crate::systemd::{Bus, Server, path_of};
+use crate::resources::address;
+use crate::resources::kernel_events::{self, NodeChange};
+use crate::resources::systemd::{Bus, Server, path_of};
 
 /// How long the alarm for a removed address lasts, so that operators and monitoring see it.
 const REMOVED_SHOWN_MS: u64 = 60_000;
@@ -58,7 +59,7 @@ pub(super) struct Duplicates {
 }
 
 fn things(service: &Service) -> Vec<ActiveObject> {
-    let targets = shared::tree::start_order(service).into_iter().filter_map(kernel_events::address_and_unit);
+    let targets = start_order::start_order(service).into_iter().filter_map(kernel_events::address_and_unit);
     targets
         .flat_map(|(address, unit)| address.map(ActiveObject::Address).into_iter().chain(unit.map(ActiveObject::Unit)))
         .collect()
@@ -79,7 +80,7 @@ impl Duplicates {
     }
 
     pub(super) fn follow(&mut self, conf: &Conf) {
-        let overlapping = conf.services.iter().map(shared::conf::overlap::overlapping);
+        let overlapping = conf.services.iter().map(overlap::overlapping);
         let anywhere: BTreeSet<ActiveObject> = overlapping.flat_map(|service| things(&service)).collect();
         let exclusive = |service| things(service).into_iter().filter(|thing| !anywhere.contains(thing)).collect();
         self.configured = conf.services.iter().map(|service| (service.name.clone(), exclusive(service))).collect();

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use shared::ids::{NodeName, RequestId, ServiceName, Time};
-use shared::status::{AlarmKind, ClusterStatus, Command, FolderState, Membership, NodeStatus, Request, ServiceStatus};
-use shared::text::ServiceState;
-use shared::why::{Explanation, NodeEligibility};
+use model::ids::{NodeName, RequestId, ServiceName, Time};
+use model::placement::why::{Explanation, NodeEligibility};
+use model::rhel6_text::ServiceState;
+use model::status::{AlarmKind, ClusterStatus, Command, FolderState, Membership, NodeStatus, Request, ServiceStatus};
 
 /// Pause before the same service is sent to the same node again. A failed move interrupts the service.
 const RETRY_MS: u64 = 600_000;

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use model::status::Alarm;
 use node::corosync::{Corosync, Event, Handle, Member};
-use shared::status::Alarm;
 use tokio::sync::{mpsc, watch};
 
 use super::AlarmReport;

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use model::ids::{NodeId, NodeName, Time};
+use model::rhel6_text::shell_word;
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{Alarm, AlarmKind};
 use node::corosync::query::NodeLinks;
-use shared::ids::{NodeId, NodeName, Time};
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::status::{Alarm, AlarmKind};
-use shared::text::shell_word;
 
-use crate::netlink::Link;
+use crate::machine::links;
+use crate::machine::netlink::Link;
 
 /// The links of a node that starts or fails do not change at the same moment.
 const DOWN_MS: u64 = 10_000;
@@ -36,7 +37,7 @@ impl DeadLinks {
         let alarm = |(number, (address, others)): (u8, (&str, Vec<&str>))| {
             let (node, others) = (local, others.join(", "));
             let cause = sentence!("Link {number} from {node} to {others} is down", number, node, others);
-            let interface = address.parse().ok().and_then(|address| crate::links::find(address).ok());
+            let interface = address.parse().ok().and_then(|address| links::find(address).ok());
             Alarm::new(AlarmKind::LinkDown, cause, remedy(local, (number, address), interface), now)
         };
         lasting.into_iter().map(alarm).collect()

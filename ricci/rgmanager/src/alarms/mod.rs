@@ -21,9 +21,10 @@ pub(crate) mod upkeep;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use shared::conf::model::Conf;
-use shared::ids::{NodeId, NodeName};
-use shared::status::{Alarm, AlarmKind, ClusterStatus};
+use model::conf::types::Conf;
+use model::ids::{NodeId, NodeName};
+use model::status::{Alarm, AlarmKind, ClusterStatus};
+use node::corosync::conf;
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -31,10 +32,11 @@ pub(super) use self::checks::{check_sbd, is_of_sbd, other_manager};
 use self::duplicates::Duplicates;
 pub(super) use self::evacuation::Evacuation;
 pub(super) use self::links::DeadLinks;
-use super::clock::Clock;
-use super::kernel_events::NodeChange;
+use super::machine::clock::Clock;
+use super::membership::leaving;
 use super::options::Options;
-use super::systemd::Servers;
+use super::resources::kernel_events::NodeChange;
+use super::resources::systemd::Servers;
 
 /// Reports that wait for the driver. A full channel delays only the sender.
 const REPORTS_MAX: usize = 16;
@@ -96,7 +98,7 @@ impl Alarms {
     pub(super) fn new(clock: Clock, options: &Options) -> (Self, mpsc::Receiver<AlarmReport>) {
         let (reports, receiver) = mpsc::channel(REPORTS_MAX);
         let alarms = Self {
-            context: Context { node: node::corosync_conf::hostname(), clock, reports },
+            context: Context { node: conf::hostname(), clock, reports },
             own: BTreeMap::new(),
             others: BTreeMap::new(),
             sent: watch::Sender::default(),
@@ -168,7 +170,7 @@ impl Alarms {
     pub(super) fn complete(&mut self, status: &mut ClusterStatus) {
         let found = self.duplicates.check(&self.context.node, status);
         self.set(AlarmSource::Duplicates, found);
-        self.set(AlarmSource::Leaving, crate::leaving::alarms(&self.context.node, status));
+        self.set(AlarmSource::Leaving, leaving::alarms(&self.context.node, status));
         for node in &mut status.nodes {
             node.alarms.extend(match node.local {
                 true => self.sent.borrow().clone(),

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use shared::ids::ServiceName;
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::status::{Alarm, AlarmKind};
+use model::ids::ServiceName;
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{Alarm, AlarmKind};
 use tokio::sync::watch;
 
 use super::{AlarmReport, AlarmSource, Context};

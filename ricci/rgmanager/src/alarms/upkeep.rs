@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use shared::agents::servers::units_of;
-use shared::conf::client_check::CheckKind;
-use shared::conf::model::{Conf, Service};
-use shared::ids::{NodeName, ServiceName, Time};
-use shared::sentence;
-use shared::status::{Alarm, AlarmKind};
-use shared::text::{ServiceState, shell_word};
+use model::agents::servers::units_of;
+use model::conf::services::client_checks::CheckKind;
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeName, ServiceName, Time};
+use model::rhel6_text::{ServiceState, shell_word};
+use model::sentence;
+use model::status::{Alarm, AlarmKind};
 use time::OffsetDateTime;
 use tokio::sync::{mpsc, watch};
 
 use super::{AlarmReport, AlarmSource};
 use crate::client_checks::tls::served_certificate;
-use crate::publish::Feed;
-use crate::systemd::{self, Bus, Server};
+use crate::control::status_stream::Feed;
+use crate::resources::systemd::{self, Bus, Server};
 
 /// For a service that names a timer, or has an alarm.
 const EVERY: Duration = Duration::from_secs(15);

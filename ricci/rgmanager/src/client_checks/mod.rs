@@ -16,17 +16,19 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use engine::Event;
-use node::corosync::query::NodeLinks;
-use node::secrets::Secrets;
-use shared::conf::client_check::{ClientCheck, check_of};
-use shared::conf::model::Conf;
-use shared::ids::{NodeId, NodeName, ServiceName, Time};
-use shared::sentence::Text;
-use shared::status::{
+use model::conf::services::client_checks::{ClientCheck, check_of};
+use model::conf::services::compose;
+use model::conf::types::Conf;
+use model::ids::{NodeId, NodeName, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::sentence::Text;
+use model::status::{
     ClientCheckState, ClientCheckStatus, ClusterStatus, Fact, FactKind, Membership, Reason, ResourceState,
     ServiceStatus, Subject, with_cause,
 };
-use shared::text::ServiceState;
+use node::applications;
+use node::corosync::query::NodeLinks;
+use node::secrets::Secrets;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -35,7 +37,7 @@ pub use self::protocols::passes_client_check;
 pub(super) use self::protocols::{MysqlSession, http, read_answer, tls};
 use self::tracker::{CheckAssignment, CheckReport, Phase, Role};
 use self::verdict::{NodeReport, Situation};
-use crate::clock::Clock;
+use crate::machine::clock::Clock;
 
 /// Messages that wait for the next task. A full channel delays only the sender.
 const QUEUE_MAX: usize = 256;
@@ -226,7 +228,7 @@ impl ClientChecks {
                 let (mut check, mut must_recover) = verdict::judge(&entry.check, situation, &reports);
                 let silence_ms = || Some(at.since_ms(self.own.get(&entry.key)?.gap?.last_answer?));
                 if must_recover && role == Role::Owner && is_warming_up(conf, &service.name, silence_ms()) {
-                    (check.reaction, must_recover) = (Some(shared::status::Reaction::NeverPassed), false);
+                    (check.reaction, must_recover) = (Some(model::status::Reaction::NeverPassed), false);
                 }
                 let peer =
                     situation.report_of(if role == Role::Owner { Role::Observer } else { Role::Owner }, &reports);
@@ -310,8 +312,8 @@ fn phase(service: &ServiceStatus) -> Phase {
 
 /// Containers are replaced while their service stays started.
 fn is_warming_up(conf: &Conf, service: &ServiceName, silence_ms: Option<u64>) -> bool {
-    let mut applications = conf.service(service).into_iter().flat_map(shared::conf::compose::Application::all_of);
-    applications.any(|it| node::compose::is_warming_up(&it, silence_ms))
+    let mut applications = conf.service(service).into_iter().flat_map(compose::Application::all_of);
+    applications.any(|it| applications::compose::is_warming_up(&it, silence_ms))
 }
 
 /// The member that stands for the clients of a service. Nodes of its failover domain come first, because others may

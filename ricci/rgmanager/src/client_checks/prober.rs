@@ -3,19 +3,19 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use node::files::off_loop;
+use model::conf::secrets::sealed::referred;
+use model::conf::services::client_checks::CheckKind;
+use model::ids::Time;
+use model::sentence;
+use node::atomic_files::off_loop;
 use node::secrets::Secrets;
-use shared::conf::client_check::CheckKind;
-use shared::conf::sealed::referred;
-use shared::ids::Time;
-use shared::sentence;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::sleep_until;
 
 use super::Key;
 use super::protocols::{FaultKind, Request, RequestFault, SaltedPassword};
 use super::tracker::{CheckAssignment, CheckReport, Phase, QUICK_MS, Role, Sample, Tracker};
-use crate::clock::Clock;
+use crate::machine::clock::Clock;
 
 /// Requests of a node that can wait for an answer at the same time.
 const OPEN_MAX: usize = 1_000;

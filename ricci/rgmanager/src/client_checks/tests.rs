@@ -1,7 +1,7 @@
 //! The rules of client checks, with two nodes and a stepped time.
 
-use shared::sentence;
-use shared::status::{Gap, Reaction};
+use model::sentence;
+use model::status::{Gap, Reaction};
 
 use super::protocols::{FaultKind, RequestFault};
 use super::tracker::{Sample, Tracker};
@@ -30,7 +30,7 @@ struct Story {
 impl Story {
     fn new(attributes: &str) -> Self {
         let check = format!("<clientcheck type='http' address='192.0.2.1' {attributes}/>");
-        let conf = shared::conf::load_view(&format!("<cluster><rm><service name='s'>{check}</service></rm></cluster>"));
+        let conf = model::conf::load_view(&format!("<cluster><rm><service name='s'>{check}</service></rm></cluster>"));
         let check = Arc::new(conf.unwrap().services.remove(0).checks.remove(0));
         let nodes = [Role::Owner, Role::Observer].map(|role| {
             let phase = Phase::Started { owner: "n1".into(), at: None };

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use model::conf::services::client_checks::{CheckKind, ClientCheck};
+use model::ids::{NodeName, Time};
+use model::status::Gap;
 use serde::{Deserialize, Serialize};
-use shared::conf::client_check::{CheckKind, ClientCheck};
-use shared::ids::{NodeName, Time};
-use shared::status::Gap;
 
 use super::protocols::{FaultKind, RequestFault};
 

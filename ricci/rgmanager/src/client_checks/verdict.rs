@@ -1,10 +1,10 @@
 //! Turns the reports of all nodes on one client check into its status, and decides whether a failure leads to a
 //! recovery. Every member comes to the same result; only the owner acts on it.
 
-use shared::conf::client_check::ClientCheck;
-use shared::ids::{NodeName, Time};
-use shared::sentence;
-use shared::status::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
+use model::conf::services::client_checks::ClientCheck;
+use model::ids::{NodeName, Time};
+use model::sentence;
+use model::status::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
 
 use super::protocols::{FaultKind, RequestFault};
 use super::tracker::{CheckReport, Role, counts};

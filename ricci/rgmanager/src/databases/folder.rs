@@ -17,8 +17,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use engine::database::{FirstData, Job};
+use node::atomic_files::{self, off_loop};
 use node::databases::{self, Contents, MARK, beside};
-use node::files::{self, off_loop};
 
 use super::{DriverResult, tablespaces};
 
@@ -53,7 +53,7 @@ pub(super) struct Folder {
 }
 
 pub(super) fn text(error: impl std::error::Error + 'static) -> String {
-    shared::chain(&error)
+    model::chain(&error)
 }
 
 impl Folder {
@@ -139,8 +139,12 @@ impl Folder {
     pub(super) async fn set_unfinished(&self, is_unfinished: bool) -> DriverResult<()> {
         let path = beside(&self.path, "unfinished");
         let change = move || match is_unfinished {
-            true => files::write_atomic(&path, b"rgmanager has not finished a copy or rewind of this folder.\n", 0o644),
-            false => files::remove(&path).map(drop),
+            true => atomic_files::write_atomic(
+                &path,
+                b"rgmanager has not finished a copy or rewind of this folder.\n",
+                0o644,
+            ),
+            false => atomic_files::remove(&path).map(drop),
         };
         off_loop(change).await.map_err(text)
     }
@@ -272,7 +276,7 @@ async fn write_mark(folder: PathBuf, job: &Job, restored: u64) -> DriverResult<(
 async fn write_owned(folder: PathBuf, name: &'static str, content: String) -> DriverResult<()> {
     off_loop(move || {
         let path = folder.join(name);
-        files::write_atomic(&path, content.as_bytes(), 0o644).map_err(text)?;
+        atomic_files::write_atomic(&path, content.as_bytes(), 0o644).map_err(text)?;
         // The server opens all its files for writing when it syncs them.
         let owned = folder.metadata().and_then(|it| std::os::unix::fs::lchown(&path, Some(it.uid()), Some(it.gid())));
         owned.map_err(|error| format!("cannot change the owner of {}: {error}", path.display()))
@@ -287,7 +291,7 @@ fn rename(from: &Path, to: &Path) -> DriverResult<()> {
 }
 
 pub(super) async fn remove(path: PathBuf) -> DriverResult<()> {
-    off_loop(move || files::remove_all(&path).map_err(text)).await
+    off_loop(move || atomic_files::remove_all(&path).map_err(text)).await
 }
 
 /// The bytes of a file system.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use engine::database::Link;
-use shared::ids::NodeName;
+use model::ids::NodeName;
 
 use super::server::StandbyProgress;
 

@@ -5,7 +5,6 @@
 
 mod disk;
 mod folder;
-mod keeper;
 mod lags;
 mod mariadb;
 mod postgresql;
@@ -17,21 +16,22 @@ mod store;
 mod tablespaces;
 mod unit;
 pub(crate) mod versions;
+mod worker;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::Event;
 use engine::database::{FirstData, Job, JobId, Role, SavedRoster};
-use shared::conf::database::{Database, DatabaseKind};
+use model::conf::services::databases::{Database, DatabaseKind};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
-use self::keeper::{CopyWorker, WorkerCommand};
 pub use self::postgresql::{BackupRequest, BackupWork, reindex};
 use self::reporter::Reporter;
 use self::server::{DriverEnvironment, Server};
 use self::store::{Store, StoredDatabase};
+use self::worker::{CopyWorker, WorkerCommand};
 use crate::options::Options;
 
 /// Reads a text as what database servers and their tools print. Only for tests with damaged text.

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use engine::database::{Condition, JobId, Link, Observation, Position};
-use shared::status::CopyFigures;
+use model::status::CopyFigures;
 use tokio::sync::Notify;
 
 const NUMBERS_EVERY: Duration = Duration::from_secs(1);

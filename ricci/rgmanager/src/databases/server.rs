@@ -1,6 +1,6 @@
 //! What the driver of one kind of database server must do, and what it gets for that.
 //!
-//! `keeper` calls a driver, one step at a time. A new job cancels a step by dropping its future, and the daemon can be
+//! `worker` calls a driver, one step at a time. A new job cancels a step by dropping its future, and the daemon can be
 //! replaced at any time. Every step must therefore be repeatable, and `look` must never report a server that may
 //! become a primary as a standby.
 
@@ -10,13 +10,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use engine::database::{Job, Position, Timeline};
-use node::addresses::Addresses;
+use model::conf::secrets::sealed::referred;
+use model::conf::services::databases::Database;
+use model::ids::{NodeName, Time};
+use model::status::LocalSetting;
+use node::corosync::addresses::Addresses;
 use node::databases::Contents;
 use node::secrets::Secrets;
-use shared::conf::database::Database;
-use shared::conf::sealed::referred;
-use shared::ids::{NodeName, Time};
-use shared::status::LocalSetting;
 
 use super::DriverResult;
 use super::folder::Folder;
@@ -215,7 +215,7 @@ impl Context {
         let value = self.job.database.attribute(attribute);
         let value = value.ok_or_else(|| format!("the database has no {attribute} in cluster.conf"))?;
         match referred(value) {
-            Some(name) => self.surroundings.secrets.read(name).map_err(|error| shared::chain(&error)),
+            Some(name) => self.surroundings.secrets.read(name).map_err(|error| model::chain(&error)),
             None => Ok(value.to_owned()),
         }
     }

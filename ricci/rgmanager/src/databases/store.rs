@@ -9,14 +9,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use engine::Event;
 use engine::database::{Job, SavedRoster};
-use node::files::{self, off_loop};
+use model::conf::services::databases::Database;
+use model::ids::{NodeId, NodeName};
+use node::atomic_files::{self, off_loop};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use shared::conf::database::Database;
-use shared::ids::{NodeId, NodeName};
 use tokio::sync::Notify;
 
 use super::folder::text;
+use crate::conf::store;
 
 const ROSTER: &str = "roster";
 const DEFINITION: &str = "definition";
@@ -118,8 +119,8 @@ async fn write_all(folder: PathBuf, pending: Arc<Mutex<Pending>>, work: Arc<Noti
         for ((database, kind), PendingWrite { content, awaited }) in changes {
             let path = folder.join(format!("{database}.{kind}"));
             let result = off_loop(move || match content {
-                Some(content) => crate::files::write_atomic(&path, &content, 0o600).map_err(text),
-                None => files::remove(&path).map(drop).map_err(text),
+                Some(content) => store::write_atomic(&path, &content, 0o600).map_err(text),
+                None => atomic_files::remove(&path).map(drop).map_err(text),
             })
             .await;
             if let Err(why) = &result {

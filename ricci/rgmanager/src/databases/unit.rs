@@ -10,15 +10,16 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use management::formats::quotes;
+use model::conf::services::databases::Database;
 use node::process::{ProgramOutput, Run};
 use rustix::process::{Pid, Signal};
-use shared::conf::database::Database;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::DriverResult;
 use super::folder::text;
-use crate::systemd::{Jobs, OWN_UNIT};
-use crate::withheld::FULL_OUTPUT;
+use crate::resources::output::quoted_settings::FULL_OUTPUT;
+use crate::resources::paths;
+use crate::resources::systemd::{Jobs, OWN_UNIT};
 
 /// For commands that only read or change a few files.
 pub(super) const COMMAND_WAIT: Duration = Duration::from_secs(60);
@@ -80,7 +81,7 @@ pub(super) async fn start(unit: &str, properties: &[&str], command: &[&str]) -> 
     // systemd expands variables in the arguments, but not in the path of the program.
     let escaped: Vec<String> = command.iter().skip(1).map(|word| word.replace('$', "$$")).collect();
     arguments.extend(command.first().copied().into_iter().chain(escaped.iter().map(String::as_str)));
-    let queued = Jobs { places: &crate::places::SystemPaths::default(), units: &[unit] };
+    let queued = Jobs { places: &paths::SystemPaths::default(), units: &[unit] };
     let ended = Box::pin(queued.unless_held(run("systemd-run", &arguments, "", COMMAND_WAIT))).await;
     output("systemd-run", ended.ok_or_else(|| queued.too_late())??).map(drop)
 }
@@ -340,8 +341,8 @@ impl Account {
         if path.is_dir() {
             return Ok(());
         }
-        node::files::create_folder(path.parent().unwrap_or(path), 0o755).map_err(text)?;
-        node::files::create_folder(path, 0o700).map_err(text)?;
+        node::atomic_files::create_folder(path.parent().unwrap_or(path), 0o755).map_err(text)?;
+        node::atomic_files::create_folder(path, 0o700).map_err(text)?;
         let owned = std::os::unix::fs::lchown(path, Some(self.uid), Some(self.gid));
         owned.map_err(|error| format!("cannot change the owner of {}: {error}", path.display()))
     }

@@ -1,10 +1,10 @@
 //! Copies whose servers have different major versions, as while the nodes get a new distribution one by one. A newer
 //! copy can follow an older primary. An older one may fail on the data of a newer primary, after it has dropped its own.
 
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::status::{ClusterStatus, Command, Refusal, ServerVersion};
-use shared::text::ResultCode;
+use model::ids::NodeName;
+use model::rhel6_text::ResultCode;
+use model::sentence;
+use model::status::{ClusterStatus, Command, Refusal, ServerVersion};
 
 use super::DriverResult;
 use super::server::Context;

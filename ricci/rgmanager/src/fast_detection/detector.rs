@@ -10,9 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use shared::conf::model::{Conf, FenceInstance};
-use shared::fast_detection::{Evidence, SILENCE_MS, power_devices};
-use shared::ids::{NodeId, Time};
+use model::conf::types::{Conf, FenceInstance};
+use model::detection::fast_detection::{Evidence, SILENCE_MS, power_devices};
+use model::ids::{NodeId, Time};
 
 use super::packet::{Message, Packet};
 

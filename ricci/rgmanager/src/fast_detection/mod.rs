@@ -16,15 +16,15 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
 use std::time::Instant;
 
+use model::ids::{NodeId, Time};
 use node::corosync::query::NodeLinks;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
-use shared::ids::{NodeId, Time};
 use tokio::sync::oneshot;
 
 use self::detector::{BEAT_MS, Detector};
 pub(crate) use self::detector::{Failure, Input, Output, Power, View};
 use self::packet::{Key, Message, PACKET_BYTES, Packet};
-use crate::clock::Clock;
+use crate::machine::clock::Clock;
 
 /// The thread takes commands at once, and few are under way at a time.
 const COMMANDS_MAX: usize = 1024;

@@ -1,9 +1,9 @@
 //! The datagrams between the members: a fixed layout, signed with a key that is derived from corosync's.
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use model::detection::fast_detection::Evidence;
+use model::ids::NodeId;
 use sha2::Sha256;
-use shared::fast_detection::Evidence;
-use shared::ids::NodeId;
 
 const VERSION: u8 = 1;
 const BODY_BYTES: usize = 38;

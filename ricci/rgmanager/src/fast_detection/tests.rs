@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 
+use model::detection::fast_detection::Evidence;
+use model::ids::{NodeId, Time};
 use rustix::event::{EventfdFlags, eventfd};
-use shared::fast_detection::Evidence;
-use shared::ids::{NodeId, Time};
 
 use super::detector::{BEAT_MS, Detector, Input, Output, Power, View};
 use super::packet::{Key, Message, Packet};
 use super::{Network, Thread};
-use crate::clock::Clock;
+use crate::machine::clock::Clock;
 
 struct Cluster {
     now: Time,
@@ -39,7 +39,7 @@ fn view(nodes: u32, address: &str) -> View {
         (1..=nodes).map(node).collect::<String>()
     );
     let ids: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
-    let conf = Arc::new(shared::conf::load_view(&text).unwrap());
+    let conf = Arc::new(model::conf::load_view(&text).unwrap());
     View {
         me: NodeId(0),
         conf,

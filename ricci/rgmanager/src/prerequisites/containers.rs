@@ -6,20 +6,21 @@ use std::time::Duration;
 
 use management::setup::applications::deployment::{AllowedAdditions, objection_texts};
 use management::setup::applications::holder_texts;
-use node::compose::{self, ComposeRecord};
-use node::docker::{self, Container, DockerError};
-use shared::attributes::Values;
-use shared::conf::compose::Application;
-use shared::conf::model::{Conf, Service};
-use shared::conf::prerequisite::application_attribute;
-use shared::feature::Feature;
-use shared::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
-use shared::placement::is_allowed;
-use shared::sentence;
-use shared::status::{Alarm, AlarmKind, ApplicationFault, ClusterStatus, Phase};
-use shared::text::ServiceState;
+use model::attributes::Values;
+use model::conf::services::compose::Application;
+use model::conf::services::prerequisites::application_attribute;
+use model::conf::services::start_order;
+use model::conf::types::{Conf, Service};
+use model::feature::Feature;
+use model::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
+use model::placement::is_allowed;
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::status::{Alarm, AlarmKind, ApplicationFault, ClusterStatus, Phase};
+use node::applications::compose::{self, ComposeRecord};
+use node::applications::docker::{self, Container, DockerError};
 
-use crate::publish::Feed;
+use crate::control::status_stream::Feed;
 
 /// As for a removed address: long enough for operators and monitoring.
 const REMOVED_SHOWN_MS: u64 = 60_000;
@@ -56,7 +57,7 @@ struct WatchedApplication {
 
 impl WatchedApplication {
     fn new(service: &Service, application: Application) -> Self {
-        let file_systems = shared::tree::start_order(service).into_iter().filter(|it| it.kind == "fs");
+        let file_systems = start_order::start_order(service).into_iter().filter(|it| it.kind == "fs");
         let mut mountpoints = file_systems.filter_map(|it| it.attributes.get("mountpoint"));
         let mountpoint = mountpoints.find(|it| Path::new(&application.directory).starts_with(it)).cloned();
         let (service, allowed) = (service.name.clone(), AllowedAdditions::of(service));

@@ -4,20 +4,21 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use management::setup::folders::{DataState, find, words};
-use node::files::off_loop;
-use node::mount_points::{self, MountPointRecord};
-use node::{folder_parts, folders};
-use shared::conf::model::Conf;
-use shared::conf::prerequisite::Prerequisite;
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::status::{Alarm, AlarmKind, ClusterStatus};
-use shared::text::ServiceState;
+use management::setup::folders::{DataState, find, state_text};
+use model::conf::services::prerequisites::Prerequisite;
+use model::conf::types::Conf;
+use model::ids::{NodeName, ServiceName};
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{Alarm, AlarmKind, ClusterStatus};
+use node::atomic_files::off_loop;
+use node::folders::mount_points::{self, MountPointRecord};
+use node::folders::{self, files_and_store};
 
 use super::{Observer, local};
 use crate::alarms::{AlarmReport, AlarmSource};
+use crate::resources::mounts;
 
 const EVERY: Duration = Duration::from_secs(5);
 const MODULE_EVERY: Duration = Duration::from_secs(60);
@@ -69,10 +70,10 @@ async fn of_folders(conf: &Conf, status: &ClusterStatus, node: &NodeName) -> Vec
                 let own = status.service(&service.name).filter(|own| own.state == ServiceState::Started);
                 let runs_elsewhere = own.and_then(|own| own.owner.as_ref()).is_some_and(|owner| owner != node);
                 if runs_elsewhere && mount_points::record(Path::new(mountpoint)) != Some(MountPointRecord::Emptied) {
-                    crate::mounts::empty(Path::new(mountpoint)).await;
-                    let store = folder_parts::store_of(Path::new(mountpoint));
-                    if folder_parts::is_store(&store) {
-                        crate::mounts::empty(&store).await;
+                    mounts::empty(Path::new(mountpoint)).await;
+                    let store = files_and_store::store_of(Path::new(mountpoint));
+                    if files_and_store::is_store(&store) {
+                        mounts::empty(&store).await;
                     }
                 }
                 let (directory, node) = (Path::new(mountpoint).to_owned(), node.clone());
@@ -84,7 +85,7 @@ async fn of_folders(conf: &Conf, status: &ClusterStatus, node: &NodeName) -> Vec
             }
             None if folders::contents(&name).await.state == DataState::Served => {
                 let cause = sentence!("No service uses the files in the folder {name} on {node}", name, node);
-                faults.push((cause, words::attach_or_remove(&name, &created_for), None));
+                faults.push((cause, state_text::attach_or_remove(&name, &created_for), None));
             }
             Some((_, None)) | None => {}
         }

@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use management::setup::storage::drbd::{self, Condition, Resource};
+use model::attributes::Values;
+use model::conf::services::prerequisites::{Prerequisite, folder_attribute};
+use model::conf::types::Conf;
+use model::ids::ConfVersion;
+use model::status::{ClusterStatus, FolderReport, FolderState};
 use node::process::capture;
-use shared::attributes::Values;
-use shared::conf::model::Conf;
-use shared::conf::prerequisite::{Prerequisite, folder_attribute};
-use shared::ids::ConfVersion;
-use shared::status::{ClusterStatus, FolderReport, FolderState};
 
 const DRBDADM: &str = "/usr/sbin/drbdadm";
 const DUMP_WAIT: Duration = Duration::from_secs(20);

@@ -10,16 +10,16 @@ mod notices;
 use std::sync::Arc;
 use std::time::Duration;
 
-use shared::attributes::{AttributeChange, Scope, Values};
-use shared::conf::model::Conf;
-use shared::conf::prerequisite::{application_attribute, folder_attribute};
-use shared::status::{ClusterStatus, Membership, NodeStatus};
+use model::attributes::{AttributeChange, Scope, Values};
+use model::conf::services::prerequisites::{application_attribute, folder_attribute};
+use model::conf::types::Conf;
+use model::status::{ClusterStatus, Membership, NodeStatus};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::alarms::{AlarmReport, AlarmSource};
-use crate::clock::Clock;
-use crate::publish::Feed;
-use crate::replicas::ReplicaRequest;
+use crate::control::status_stream::Feed;
+use crate::machine::clock::Clock;
+use crate::resources::replicas::ReplicaRequest;
 
 const EVERY: Duration = Duration::from_secs(1);
 /// A change of the membership can drop an attribute on its way. The next round repeats it.

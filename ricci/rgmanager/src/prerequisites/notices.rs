@@ -1,18 +1,18 @@
 //! The texts for what the agent of `<compose>` has found.
 
 use management::setup::applications::{not_ready_text, store};
-use node::compose::Notice;
-use shared::conf::compose::Application;
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::conf::services::compose::Application;
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
+use model::sentence::Sentence;
+use node::applications::compose::Notice;
 
 /// For volumes in the directory.
 pub(super) fn exposed(application: &Application, service: &ServiceName, node: &NodeName) -> (Sentence, Sentence) {
     let remedy = sentence!(
         "Moving them restarts the service, and changes the path to back up. Run: ccs -h {node} --movevolumes {name}",
         node,
-        name = shared::text::shell_word(service.bare())
+        name = model::rhel6_text::shell_word(service.bare())
     );
     (store::exposed_text(application), remedy)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::Command;
 
-use shared::sentence;
+use model::sentence;
 
 use super::{Result, cannot_read};
 

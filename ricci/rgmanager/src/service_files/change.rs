@@ -5,16 +5,17 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::time::{Duration, Instant};
 
+use model::sentence;
+use model::sentence::Sentence;
 use serde::{Deserialize, Serialize};
-use shared::sentence;
-use shared::sentence::Sentence;
 
 use super::accounts::{Accounts, GROUPS, USERS};
-use super::place::{self, FolderEntry};
+use super::replace::{self, FolderEntry};
 use super::scan::is_changing;
 use super::store::Store;
 use super::version::FileEntry;
 use super::{Result, cannot_write, random};
+use crate::resources::systemd;
 
 const INTENT: &str = "change.json";
 pub(super) const STATE: &str = "state.json";
@@ -46,7 +47,7 @@ impl FileChange {
     /// Makes changed units known to systemd.
     pub async fn reload_units(&self) -> Result<()> {
         let has_units = self.paths.keys().any(|path| path.contains("/systemd/") || path.starts_with("/etc/init.d/"));
-        if !has_units || !crate::systemd::is_running() {
+        if !has_units || !systemd::is_running() {
             return Ok(());
         }
         match node::process::capture("systemctl", &["daemon-reload"], RELOAD_WAIT).await {
@@ -102,11 +103,11 @@ impl Store {
         may_go_on: &dyn Fn() -> bool,
     ) -> Result<bool> {
         let go_on = || may_go_on().then_some(()).ok_or_else(interrupted);
-        if place::entry(&self.root, path, accounts)?.as_ref() != from {
+        if replace::entry(&self.root, path, accounts)?.as_ref() != from {
             return Ok(false);
         }
         let failed = |error: std::io::Error| cannot_write(path, error);
-        let folder = &place::parent(&self.root, path, true).map_err(|error| failed(error.into()))?;
+        let folder = &replace::parent(&self.root, path, true).map_err(|error| failed(error.into()))?;
         let place = FolderEntry { folder, path };
         let Some(to) = to else {
             go_on()?;
@@ -116,7 +117,7 @@ impl Store {
         if from.is_some_and(FileEntry::is_folder) {
             let open = place.enter().map_err(|error| failed(error.into()))?;
             go_on()?;
-            return place::set_rights(&open, to, ids).map(|()| true).map_err(failed);
+            return replace::set_rights(&open, to, ids).map(|()| true).map_err(failed);
         }
         let bytes = to.digest().map(|digest| self.content(digest)).transpose()?.unwrap_or_default();
         place.stage(to, &bytes, ids).map_err(failed)?;
@@ -150,7 +151,7 @@ impl Store {
     }
 
     pub(super) fn forget_intent(&self) -> Result<()> {
-        node::files::remove(&self.folder.join(INTENT)).map(drop).map_err(|error| self.unwritable(error.source))
+        node::atomic_files::remove(&self.folder.join(INTENT)).map(drop).map_err(|error| self.unwritable(error.source))
     }
 
     /// Saves the state that completes a change, unless that has been undone.
@@ -183,7 +184,7 @@ impl Store {
         if self.load::<CompletionMarker>(STATE)?.is_none_or(|state| state.change != change.id) {
             for path in change.paths.keys() {
                 drop(
-                    place::parent(&self.root, path, false)
+                    replace::parent(&self.root, path, false)
                         .map(|folder| FolderEntry { folder: &folder, path }.unstage()),
                 );
             }
@@ -203,9 +204,9 @@ impl Store {
             let start = store.last_start();
             store.undo_files(&|| store.last_start() == start)
         };
-        let Some(change) = node::files::off_loop(undo).await? else { return Ok(()) };
+        let Some(change) = node::atomic_files::off_loop(undo).await? else { return Ok(()) };
         change.reload_units().await?;
         let store = self.clone();
-        node::files::off_loop(move || store.forget_intent()).await
+        node::atomic_files::off_loop(move || store.forget_intent()).await
     }
 }

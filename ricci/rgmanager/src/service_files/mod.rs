@@ -1,17 +1,17 @@
 //! The files that follow a service. ricci compares and copies them with these parts; the daemon only says when (`watch`),
 //! and undoes an unfinished `change` before a start.
 //!
-//! `version`, `meaning`, `edits` and `rules` are pure. `proposal` finds the paths of a server with `packages`. `scan` reads
-//! them, `place` opens them without following a link, and `store` keeps contents and versions. `replica` joins these for
-//! one service on one node.
+//! `version`, `normalize`, `edits` and `rules` are pure. `proposal` finds the paths of a server with `packages`. `scan`
+//! reads them, `replace` opens them without following a link, and `store` keeps contents and versions. `replica` joins
+//! these for one service on one node.
 
 mod accounts;
 pub mod change;
 pub mod edits;
-pub mod meaning;
+pub mod normalize;
 pub mod packages;
-mod place;
 pub mod proposal;
+mod replace;
 pub mod replica;
 pub mod rules;
 pub mod scan;
@@ -23,10 +23,14 @@ pub mod watch;
 
 use std::collections::BTreeSet;
 
-use shared::agents::footprint::{FootprintItem, things};
-use shared::conf::model::Conf;
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::agents::footprint::{FootprintItem, things};
+use model::conf::services::{service_files, start_order};
+use model::conf::types::Conf;
+use model::sentence;
+use model::sentence::Sentence;
+use node::corosync::conf;
+
+use super::machine::netlink;
 
 /// The error is a clause for administrators. It has no contents and no hashes.
 pub type Result<T> = std::result::Result<T, Sentence>;
@@ -45,17 +49,17 @@ fn random() -> u64 {
 
 /// The host name of this node, and those of its addresses that belong to no service.
 pub fn own_names(conf: &Conf) -> BTreeSet<String> {
-    let used: Vec<FootprintItem> = conf.services.iter().flat_map(shared::tree::start_order).flat_map(things).collect();
-    let addresses = crate::netlink::addresses().unwrap_or_default().into_iter().map(|own| own.address);
+    let used: Vec<FootprintItem> = conf.services.iter().flat_map(start_order::start_order).flat_map(things).collect();
+    let addresses = netlink::addresses().unwrap_or_default().into_iter().map(|own| own.address);
     let own = addresses.filter(|address| !address.is_loopback() && !used.contains(&FootprintItem::Address(*address)));
-    own.map(|address| address.to_string()).take(64).chain([node::corosync_conf::hostname()]).collect()
+    own.map(|address| address.to_string()).take(64).chain([conf::hostname()]).collect()
 }
 
 /// Reads a text as settings, as a unit's properties and as a declaration. Only for tests with malformed input.
 pub(crate) fn read_output(text: &str) {
-    let names = meaning::NodeNames::new(["node1.example".to_owned(), "10.0.0.1".to_owned()]);
-    drop((meaning::ContentSummary::of("/etc/a", text.as_bytes(), &names), proposal::named_paths(text)));
+    let names = normalize::NodeNames::new(["node1.example".to_owned(), "10.0.0.1".to_owned()]);
+    drop((normalize::ContentSummary::of("/etc/a", text.as_bytes(), &names), proposal::named_paths(text)));
     drop(packages::installed(text));
     let (paths, except) = text.split_once('\n').unwrap_or_default();
-    shared::conf::service_files::FileSet::read(paths, except).covers(paths);
+    service_files::FileSet::read(paths, except).covers(paths);
 }

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use node::files::FileIdentity;
-use shared::conf::service_files::FileSet;
+use model::conf::services::service_files::FileSet;
+use node::atomic_files::FileIdentity;
 
-use crate::run::lock;
+use crate::resources::run::lock;
 
 const STATUS: &str = "/var/lib/dpkg/status";
 /// Without a leading /usr, which packages may leave out.

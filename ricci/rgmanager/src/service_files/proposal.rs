@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use management::wire::service_files::Programs;
-use node::files::off_loop;
-use shared::conf::service_files::{FileSet, PATHS_MAX, is_plain, is_within};
+use model::conf::services::service_files::{FileSet, PATHS_MAX, is_plain, is_within};
+use node::atomic_files::off_loop;
 
 use super::packages::Packages;
 use super::scan::Scanner;
 use super::version::{Content, Tree};
 use super::{Result, cannot_read};
-use crate::systemd::{self, Bus, Server, is_needed_by_node};
+use crate::resources::systemd::{self, Bus, Server, is_needed_by_node};
 
 const SHOW_WAIT: Duration = Duration::from_secs(20);
 const PROPERTIES: &str = "--property=ExecStartPre,ExecStart,Environment,EnvironmentFiles,WorkingDirectory,User";
@@ -129,7 +129,8 @@ impl UnitHints {
             let is_new = paths.len() < PATHS_MAX && !paths.iter().any(|folder| is_within(&path, folder));
             // Settings that exceed the limits are reported. A large program is no setting.
             let fits = || {
-                let is_real = Path::new(&path).parent().is_some_and(|folder| node::files::resolved(folder) == folder);
+                let is_real =
+                    Path::new(&path).parent().is_some_and(|folder| node::atomic_files::resolved(folder) == folder);
                 is_real && (path.starts_with("/etc/") || scan(paths.iter().chain([&path]).cloned().collect()).is_ok())
             };
             if is_new && is_allowed(&path) && fits() {

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use management::wire::service_files::{FileHistory, FileVersion};
+use model::conf::services::service_files::FileSet;
+use model::ids::{NodeName, Time};
+use model::sentence;
 use serde::{Deserialize, Serialize};
-use shared::conf::service_files::FileSet;
-use shared::ids::{NodeName, Time};
-use shared::sentence;
 
 use super::change::{FileChange, STATE};
-use super::meaning::NodeNames;
+use super::normalize::NodeNames;
 use super::rules::{self, DifferenceKind, Plan};
 use super::scan::{Scanner, meaning_of};
 use super::store::{CONTENTS, Store, VERSIONS};

@@ -1,8 +1,8 @@
 //! The one comparison of two nodes' files, and what a standby does with the version of its owner. Pure.
 
-use shared::conf::service_files::{FileSet, is_within};
+use model::conf::services::service_files::{FileSet, is_within};
 
-use super::meaning::ContentSummary;
+use super::normalize::ContentSummary;
 use super::version::{Content, FileEntry, Tree, Version, changed};
 
 /// How two unequal states of a path relate.

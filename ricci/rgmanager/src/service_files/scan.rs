@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use model::conf::services::service_files::{FileSet, is_plain};
+use model::sentence;
+use model::sentence::Sentence;
 use rustix::fs::{Dir, Stat};
 use rustix::io::Errno;
-use shared::conf::service_files::{FileSet, is_plain};
-use shared::sentence;
-use shared::sentence::Sentence;
 
 use super::accounts::Accounts;
-use super::meaning::{ContentSummary, NodeNames};
-use super::place::{self, FolderEntry};
+use super::normalize::{ContentSummary, NodeNames};
+use super::replace::{self, FolderEntry};
 use super::version::{BYTES_MAX, Content, Digest, FILES_MAX, FileEntry, Tree, is_leftover, too_large};
 use super::{Result, cannot_read};
 
@@ -73,7 +73,7 @@ impl Scanner {
         let (accounts, tree, stamps) = Default::default();
         let mut walk = TreeWalk { last: self, files, accounts, tree, stamps, count: 0, bytes: 0 };
         for path in &files.paths {
-            match place::parent(&self.root, path, false) {
+            match replace::parent(&self.root, path, false) {
                 Ok(folder) => walk.visit(&FolderEntry { folder: &folder, path })?,
                 Err(Errno::NOENT) => drop(walk.stamps.insert(self.full(path), None)),
                 Err(Errno::NOTDIR | Errno::LOOP) => {
@@ -92,7 +92,7 @@ impl Scanner {
 
     /// The contents of a file as the last scan found it.
     pub(super) fn read(&self, path: &str, digest: &Digest) -> Result<Vec<u8>> {
-        let bytes = place::read(&self.root, path)?;
+        let bytes = replace::read(&self.root, path)?;
         if Digest::of(&bytes) == *digest { Ok(bytes) } else { Err(is_changing(path)) }
     }
 

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
+use model::ids::ServiceName;
+use model::sentence;
+use model::sentence::Sentence;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use shared::ids::ServiceName;
-use shared::sentence;
-use shared::sentence::Sentence;
 
 use super::version::Digest;
 use super::{Result, cannot_read, cannot_write};
@@ -55,14 +55,14 @@ impl Store {
     }
 
     fn create(&self) -> Result<()> {
-        let create = |name: &&str| node::files::create_folder(&self.folder.join(name), 0o700);
+        let create = |name: &&str| node::atomic_files::create_folder(&self.folder.join(name), 0o700);
         [CONTENTS, VERSIONS].iter().try_for_each(create).map_err(|error| self.unwritable(error.source))
     }
 
     pub(super) fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
         let file = self.folder.join(name);
         let path = &file.to_string_lossy();
-        let bytes = node::files::read(&file).map_err(|error| cannot_read(path, error.source))?;
+        let bytes = node::atomic_files::read(&file).map_err(|error| cannot_read(path, error.source))?;
         bytes
             .map(|bytes| serde_json::from_slice(&bytes).map_err(|_| sentence!("{path} is damaged; delete it", path)))
             .transpose()
@@ -71,7 +71,8 @@ impl Store {
     pub(super) fn save(&self, name: &str, value: &impl Serialize) -> Result<()> {
         self.create()?;
         let bytes = serde_json::to_vec(value).map_err(|error| self.unwritable(error))?;
-        node::files::write_atomic(&self.folder.join(name), &bytes, 0o600).map_err(|error| self.unwritable(error.source))
+        node::atomic_files::write_atomic(&self.folder.join(name), &bytes, 0o600)
+            .map_err(|error| self.unwritable(error.source))
     }
 
     pub fn content(&self, digest: &Digest) -> Result<Vec<u8>> {

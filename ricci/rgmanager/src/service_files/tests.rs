@@ -7,11 +7,11 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use shared::conf::service_files::FileSet;
-use shared::ids::Time;
+use model::conf::services::service_files::FileSet;
+use model::ids::Time;
 
 use super::Result;
-use super::meaning::{ContentSummary, NodeNames};
+use super::normalize::{ContentSummary, NodeNames};
 use super::replica::Replica;
 use super::rules::{Conflict, DifferenceKind, Plan, compare};
 use super::store::Store;
@@ -114,7 +114,7 @@ fn read_all(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
         all.extend(about.is_file().then(|| (path.to_owned(), fs::read(root.join(path)).unwrap())));
         Ok(())
     };
-    node::files::walk(root, &mut add).unwrap();
+    node::atomic_files::walk(root, &mut add).unwrap();
     all
 }
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use management::wire::service_files::FileVersion;
+use model::conf::services::service_files::{FileSet, is_plain, matches};
+use model::sentence;
+use model::sentence::Sentence;
 use serde::{Deserialize, Serialize};
-use shared::conf::service_files::{FileSet, is_plain, matches};
-use shared::sentence;
-use shared::sentence::Sentence;
 
 pub const FILES_MAX: usize = 5000;
 pub const BYTES_MAX: u64 = 16 << 20;

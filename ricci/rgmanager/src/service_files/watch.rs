@@ -7,20 +7,21 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use management::wire::service_files::Programs;
+use model::conf::types::Conf;
+use model::ids::ServiceName;
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{Alarm, AlarmKind};
+use node::corosync::conf;
 use serde::{Deserialize, Serialize};
-use shared::conf::model::Conf;
-use shared::ids::ServiceName;
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::status::{Alarm, AlarmKind};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::alarms::{AlarmReport, AlarmSource};
-use crate::clock::Clock;
-use crate::run::lock;
+use crate::machine::clock::Clock;
+use crate::resources::run::lock;
 
 const TICK: Duration = Duration::from_secs(2);
 /// For declared files, and while something is wrong.
@@ -171,7 +172,7 @@ impl FileWatch {
     }
 
     async fn look(self, service: ServiceName, occasion: ScanTrigger) {
-        let (look, node) = (ScanRequest { service, occasion }, node::corosync_conf::hostname());
+        let (look, node) = (ScanRequest { service, occasion }, conf::hostname());
         let seen = tokio::time::timeout(LOOK_LIMIT, self.ask(&look)).await.ok().and_then(Result::ok);
         let seen =
             seen.unwrap_or_else(|| ScanResponse::Unchecked(sentence!("ricci on {node} is not responding", node)));

@@ -3,9 +3,9 @@
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use shared::conf::{Document, digest, load_view};
-use shared::socket::{PutConfResult, Reply, SocketRequest};
-use shared::status::{ClusterStatus, ConfInForce};
+use model::conf::{Document, digest, load_view};
+use model::control_socket::{PutConfResult, Reply, SocketRequest};
+use model::status::{ClusterStatus, ConfInForce};
 
 use super::{Client, ONE_NODE, conf, node, paired, set_conf, value};
 use crate::support::{FakeRgmanager, Node, empty_status};

@@ -5,7 +5,7 @@ pub(crate) mod bash;
 pub(crate) mod fish;
 pub(crate) mod zsh;
 
-use commands::definition::{Definition, Operands, OptionDefinition};
+use commands::command_line::definition::{Definition, Operands, OptionDefinition};
 
 /// Options that are offered.
 pub(crate) fn offered(definition: &Definition) -> impl Iterator<Item = &OptionDefinition> {

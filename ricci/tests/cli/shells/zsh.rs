@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use commands::definition::{CompletionSource, Definition, Operands};
+use commands::command_line::definition::{CompletionSource, Definition, Operands};
 
 use super::{offered, spellings, words};
 

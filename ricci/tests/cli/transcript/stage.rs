@@ -10,18 +10,19 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command as Process, Stdio};
 use std::sync::{Arc, Mutex};
 
-use shared::conf::{ConfLocation, Finding, Severity, digest, load};
-use shared::ids::{NodeName, ServiceName, Time};
-use shared::placement::{NodeRating, RatingLevel, RatingReason};
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::socket::{FenceOperation, PutConfResult, Reply, SocketRequest};
-use shared::status::{
+use model::conf::{ConfLocation, Finding, Severity, digest, load};
+use model::control_socket::{FenceOperation, PutConfResult, Reply, SocketRequest};
+use model::detection::forecast;
+use model::ids::{NodeName, ServiceName, Time};
+use model::placement::why::{self, Explanation, NodeEligibility, NodeExplanation, PredictedChange, Prediction, Test};
+use model::placement::{NodeRating, RatingLevel, RatingReason};
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{
     Answer, ClusterStatus, Command as Request, Fact, FactKind, FactSeverity, FenceAttempt, FenceDeviceRun, Membership,
     Outcome, Phase, Reason, Refusal, StreamItem, StreamPosition, Subject, TargetStatus,
 };
-use shared::text::{ResultCode, ServiceState};
-use shared::why::{Explanation, NodeEligibility, NodeExplanation, PredictedChange, Prediction, Test};
 
 use super::{Command, difference, render};
 use crate::fake::{CommandOutput, FakeResponse, FakeRgmanager, PATIENT, path_of, three_nodes, with_victim};
@@ -500,7 +501,7 @@ fn refusal(severity: Severity) -> Finding {
     Finding { rule: "agent-refuses".into(), severity, place, text: text.into(), hint: hint.into() }
 }
 
-fn version(text: &str) -> shared::ids::ConfVersion {
+fn version(text: &str) -> model::ids::ConfVersion {
     load(text).conf.map_or_else(Default::default, |conf| conf.version)
 }
 
@@ -545,8 +546,8 @@ fn explanation(service: &ServiceName) -> Explanation {
     }
 }
 
-fn survival(pairs: bool) -> shared::survival::Survival {
-    use shared::survival::{Fault, Survival, WeakPoint, WeakPointCause};
+fn survival(pairs: bool) -> model::survival::Survival {
+    use model::survival::{Fault, Survival, WeakPoint, WeakPointCause};
     let both = WeakPoint {
         failure: Fault::Pair { first: "node1".into(), second: "node2".into() },
         services: vec!["service:web".into(), "vm:guest1".into()],
@@ -554,21 +555,19 @@ fn survival(pairs: bool) -> shared::survival::Survival {
     };
     let survived = vec![Fault::Node { node: "node1".into() }, Fault::Link { number: 0 }];
     let weak_points = pairs.then_some(both).into_iter().collect();
-    let forecast = |failure, fenced_ms: Option<u64>| shared::forecast::Forecast {
+    let forecast = |failure, fenced_ms: Option<u64>| forecast::Forecast {
         node: "node1".into(),
         failure,
         runs_services: true,
-        recovery: fenced_ms.map(|fenced_ms| shared::forecast::FencingTimes {
+        recovery: fenced_ms.map(|fenced_ms| forecast::FencingTimes {
             detected_ms: 6_330,
             is_detected_early: false,
             fenced_ms,
             method: "power".into(),
         }),
     };
-    let forecasts = vec![
-        forecast(shared::forecast::NodeFailure::Hang, Some(8_480)),
-        forecast(shared::forecast::NodeFailure::PlugPulled, None),
-    ];
+    let forecasts =
+        vec![forecast(forecast::NodeFailure::Hang, Some(8_480)), forecast(forecast::NodeFailure::PlugPulled, None)];
     Survival {
         some_are_down: false,
         refused: None,
@@ -580,8 +579,8 @@ fn survival(pairs: bool) -> shared::survival::Survival {
     }
 }
 
-fn prediction(status: &ClusterStatus, assumption: &shared::why::Assumption) -> Prediction {
-    use shared::why::Assumption;
+fn prediction(status: &ClusterStatus, assumption: &why::Assumption) -> Prediction {
+    use model::placement::why::Assumption;
     let nothing = Prediction { refused: None, steps: Vec::new(), changes: Vec::new() };
     let refusal = match assumption {
         Assumption::NodeLost { node } => {

@@ -4,10 +4,10 @@
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Stdio};
 
+use model::ids::ServiceName;
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::status::{ClusterStatus, Command as Verb};
 use rustix::process::Signal;
-use shared::ids::ServiceName;
-use shared::status::{ClusterStatus, Command as Verb};
-use shared::text::{ResultCode, ServiceState};
 
 use super::{
     Daemon, INSIDE, in_namespaces, log_text, prepare, request, run, service, settled, start_corosync, state, status,

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use super::dropped::report_dropped;
 use crate::report::{Report, SourceLocation, short};
-use shared::sentence;
+use model::sentence;
 
 /// The settings of an address resource.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use shared::conf::edit::{AttributeChanges, ResourceSpec};
-use shared::conf::{Edit, ldirectord};
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Text;
+use model::conf::Edit;
+use model::conf::edit::{AttributeChanges, ResourceSpec};
+use model::conf::services::ldirectord;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Text;
 
 use crate::report::{Control, Question, Report};
 use crate::{Answers, File};

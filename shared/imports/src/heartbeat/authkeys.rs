@@ -4,7 +4,7 @@
 use crate::File;
 use crate::report::{Outcome, Report};
 use crate::source::{Comments, Line, lines};
-use shared::sentence;
+use model::sentence;
 
 /// The highest key number that Heartbeat accepts.
 const NUMBER_MAX: u32 = 15;

@@ -5,8 +5,8 @@ use super::dropped::report_dropped_parameters;
 use super::haresources::{ADDRESS_SCRIPT, Group, Resource};
 use crate::File;
 use crate::report::{Report, SourceLocation, short};
-use shared::conf::{Document, ElementId};
-use shared::sentence;
+use model::conf::{Document, ElementId};
+use model::sentence;
 
 /// Scores at or above this override the preferred node's score of 100.
 const STICKINESS: u32 = 100;

@@ -9,12 +9,12 @@ use super::settings::{Failback, Settings, place, program, seconds};
 use super::stonith::is_stonith;
 use crate::File;
 use crate::report::{Outcome, Report, short};
-use shared::conf::Edit;
-use shared::conf::edit::AttributeChanges;
-use shared::conf::logging::FACILITIES;
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Text;
+use model::conf::Edit;
+use model::conf::cluster::logging::FACILITIES;
+use model::conf::edit::AttributeChanges;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Text;
 
 /// Heartbeat's own limit.
 const NODES_MAX: usize = 100;

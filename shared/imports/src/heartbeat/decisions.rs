@@ -6,7 +6,7 @@ use super::ping;
 use super::settings::{Settings, find, place, program, seconds};
 use crate::File;
 use crate::report::{Report, short};
-use shared::sentence;
+use model::sentence;
 
 /// Heartbeat's helper programs and their replacements.
 const HELPERS: &[(&str, &str)] = &[

@@ -7,9 +7,9 @@ use super::scripts::spec;
 use crate::File;
 use crate::report::{Outcome, Report, SourceLocation, short};
 use crate::source::{BYTES_MAX, report_undecoded, with_plain_characters};
-use shared::conf::Severity;
-use shared::conf::edit::ResourceSpec;
-use shared::conf::ldirectord::{Director, Fault, Problem, Setting, parse, repair};
+use model::conf::Severity;
+use model::conf::edit::ResourceSpec;
+use model::conf::services::ldirectord::{Director, Fault, Problem, Setting, parse, repair};
 
 /// Without an argument, ldirectord reads this file.
 const DEFAULT_FILE: &str = "ldirectord.cf";

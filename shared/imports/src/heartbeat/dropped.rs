@@ -1,6 +1,6 @@
 //! Reports the arguments and parameters that the import leaves out.
 
-use shared::sentence;
+use model::sentence;
 
 use crate::report::{Report, SourceLocation, short};
 

@@ -10,11 +10,11 @@ use super::sharing::{label, share};
 use crate::File;
 use crate::ImportedGroup;
 use crate::report::{Outcome, Report, SourceLocation, short};
-use shared::agents::mapping;
-use shared::conf::Edit;
-use shared::conf::edit::{Attributes, DomainNodeSpec, DomainSpec, ResourceSpec, ServiceSpec};
-use shared::ids::{DomainName, NodeName, ServiceName};
-use shared::sentence;
+use model::agents::mapping;
+use model::conf::Edit;
+use model::conf::edit::{Attributes, DomainNodeSpec, DomainSpec, ResourceSpec, ServiceSpec};
+use model::ids::{DomainName, NodeName, ServiceName};
+use model::sentence;
 
 /// Limits the run time of an import. Real files have far fewer groups.
 pub const GROUPS_MAX: usize = 50;

@@ -7,8 +7,8 @@ use super::note_repair;
 use crate::File;
 use crate::report::{Outcome, Report, short};
 use crate::source::{Comments, Line, lines};
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::sentence;
+use model::sentence::Sentence;
 
 /// A directive with its values.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use super::scripts::is_known;
 use crate::File;
 use crate::report::{Report, SourceLocation, short};
 use crate::source::{Comments, lines};
-use shared::sentence;
+use model::sentence;
 
 /// A logical line.
 #[derive(Debug, Clone, PartialEq, Eq)]

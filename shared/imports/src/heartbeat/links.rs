@@ -7,7 +7,7 @@ use super::ha_cf::Entry;
 use super::settings::{MEDIA, place};
 use crate::File;
 use crate::report::{Report, SourceLocation};
-use shared::sentence;
+use model::sentence;
 
 /// A network interface or serial line of Heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -36,11 +36,11 @@ use crate::{File, Import, Report, result, source};
 use groups::Cluster;
 use ha_cf::Entry;
 use haresources::Group;
+use model::conf::{Document, Edit};
+use model::ids::NodeName;
+use model::sentence;
 use scripts::ConversionContext;
 use settings::{Failback, Settings};
-use shared::conf::{Document, Edit};
-use shared::ids::NodeName;
-use shared::sentence;
 
 /// Heartbeat's own default.
 const CLUSTER_NAME: &str = "linux-ha";

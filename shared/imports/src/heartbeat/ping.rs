@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use super::ha_cf::Entry;
 use super::settings::{Settings, find, place, seconds, time_of};
 use crate::report::{Outcome, Report, short};
-use shared::conf::Edit;
-use shared::conf::connectivity::TARGETS_MAX;
-use shared::conf::edit::{AttributeChanges, TargetSpec};
-use shared::sentence;
-use shared::sentence::Text;
+use model::conf::Edit;
+use model::conf::cluster::connectivity::TARGETS_MAX;
+use model::conf::edit::{AttributeChanges, TargetSpec};
+use model::sentence;
+use model::sentence::Text;
 
 /// Directives that name ping nodes.
 const PING: &[&str] = &["ping", "ping6", "ping_group"];

@@ -8,10 +8,10 @@ use super::haresources::{OCF, Resource};
 use super::links::{Link, check_address};
 use super::{address, director};
 use crate::report::{Report, SourceLocation, short};
-use shared::agents::mapping;
-use shared::conf::edit::{Attributes, ResourceSpec};
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::agents::mapping;
+use model::conf::edit::{Attributes, ResourceSpec};
+use model::sentence;
+use model::sentence::Sentence;
 
 /// The context for converting a resource.
 #[derive(Debug, Clone, Copy)]

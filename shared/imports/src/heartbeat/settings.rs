@@ -4,7 +4,7 @@
 use super::ha_cf::{Entry, Value, parse_switch};
 use crate::File;
 use crate::report::{Report, SourceLocation};
-use shared::sentence;
+use model::sentence;
 
 /// Directives that define a link between the nodes.
 pub(super) const MEDIA: &[&str] = &["bcast", "udp", "ucast", "ucast6", "mcast", "mcast6", "serial", "tipc", "rds"];

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use super::groups::Draft;
 use crate::report::{Report, short};
-use shared::agents::mapping;
-use shared::conf::Edit;
-use shared::conf::edit::ResourceSpec;
-use shared::sentence;
+use model::agents::mapping;
+use model::conf::Edit;
+use model::conf::edit::ResourceSpec;
+use model::sentence;
 
 /// Attributes that must be unique among resources of the same type.
 const UNIQUE: &[&str] = &["address", "device", "mountpoint", "vg_name", "instance", "unit", "file"];

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use shared::conf::Edit;
-use shared::conf::edit::{Attributes, InstanceSpec, MethodSpec};
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::conf::Edit;
+use model::conf::edit::{Attributes, InstanceSpec, MethodSpec};
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Sentence;
 
 use super::ha_cf::Entry;
 use super::settings::place;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use shared::ids::NodeName;
+use model::ids::NodeName;
 
 const FOLDER: &str = "/etc/keepalived/";
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use shared::agents::mapping::split_address;
-use shared::sentence;
+use model::agents::mapping::split_address;
+use model::sentence;
 
 use super::syntax::Statement;
 use super::tracking::{self, Preference, Script, Timing, TrackedCheck};

@@ -10,8 +10,8 @@ mod syntax;
 mod targets;
 mod tracking;
 
-use shared::ids::NodeName;
-use shared::sentence;
+use model::ids::NodeName;
+use model::sentence;
 
 pub use files::NodeFiles;
 pub use services::SERVICES_MAX;

@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use shared::conf::Edit;
-use shared::conf::connectivity::{NO_TARGETS, TARGETS_MAX};
-use shared::conf::edit::{ResourceSpec, ServiceSpec};
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::conf::Edit;
+use model::conf::cluster::connectivity::{NO_TARGETS, TARGETS_MAX};
+use model::conf::edit::{ResourceSpec, ServiceSpec};
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
+use model::sentence::Sentence;
 
 use super::differences::{self, Difference};
 use super::groups::{Address, Group};

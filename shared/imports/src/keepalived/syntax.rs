@@ -1,7 +1,7 @@
 //! The syntax of `keepalived.conf`: one statement per line, and blocks in braces.
 
-use shared::conf::secret;
-use shared::sentence;
+use model::conf::secrets::masking;
+use model::sentence;
 
 use super::files::NodeFiles;
 use crate::ledger::{Item, Ledger};
@@ -160,7 +160,7 @@ fn statement(words: Vec<String>, label: &str, place: SourceLocation, ledger: &mu
     let keyword = words[0].as_str();
     let shown = match keyword.split_once('=').filter(|_| keyword.starts_with('$')) {
         Some((parameter, _)) => parameter.to_owned(),
-        None if keyword == "auth_pass" || secret::is_secret(keyword) => format!("{keyword} {}", secret::MASK),
+        None if keyword == "auth_pass" || masking::is_secret(keyword) => format!("{keyword} {}", masking::MASK),
         None => words.join(" "),
     };
     let text = format!("{label}: {shown}");

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use shared::conf::Edit;
-use shared::conf::connectivity::{NO_TARGETS, TARGETS_MAX};
-use shared::conf::edit::{AttributeChanges, TargetSpec};
+use model::conf::Edit;
+use model::conf::cluster::connectivity::{NO_TARGETS, TARGETS_MAX};
+use model::conf::edit::{AttributeChanges, TargetSpec};
 
 use super::groups::Group;
 use super::services::unique_name;

@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use shared::sentence;
+use model::sentence;
 
 use super::groups::Group;
 use super::syntax::Statement;

@@ -3,13 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use shared::agents::mapping::{self, INSTANCE, RESKEY};
-use shared::conf::edit::{Attributes, ResourceSpec};
-use shared::conf::model::{Isolation, Resource};
-use shared::conf::{is_xml_name, overlap};
-use shared::ids::ResourceName;
-use shared::sentence;
-use shared::sentence::Text;
+use model::agents::mapping::{self, INSTANCE, RESKEY};
+use model::conf::edit::{Attributes, ResourceSpec};
+use model::conf::is_xml_name;
+use model::conf::services::overlap;
+use model::conf::types::{Isolation, Resource};
+use model::ids::ResourceName;
+use model::sentence;
+use model::sentence::Text;
 
 use super::cib::{Cib, CloneKind, KNOWN_META, Primitive};
 use super::values::{Values, get, seconds, switch};
@@ -358,7 +359,7 @@ fn typed(primitive: &Primitive) -> Option<ResourceSpec> {
         "lvm" => default("activation_mode", "exclusive"),
         _ => {}
     }
-    let is_local = shared::agents::footprint::is_on_device(get(&wanted, "fstype"));
+    let is_local = model::agents::footprint::is_on_device(get(&wanted, "fstype"));
     let address = [get(&wanted, "ip"), get(&wanted, "cidr_netmask")].join("/");
     let composed = match kind {
         "fs" if !is_local => return None,

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use shared::conf::{ElementId, secret};
-use shared::sentence;
+use model::conf::ElementId;
+use model::conf::secrets::masking;
+use model::sentence;
 
 use super::values::{Values, get, switch};
 use super::xml::{Xml, current_name, is_old_name};
@@ -184,7 +185,7 @@ impl Cib {
             pairs.sort_by_key(|(_, (_, name, _))| is_old_name(name));
             for (set, (pair, name, value)) in pairs {
                 let word = if section == "crm_config" { "property" } else { section };
-                let item = xml.item_as(pair, format!("{word} {name}={}", secret::shown(name, value)), ledger);
+                let item = xml.item_as(pair, format!("{word} {name}={}", masking::shown(name, value)), ledger);
                 if xml.has_rule(set) {
                     ledger.refused(item, "the value depends on a rule");
                 } else {

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use shared::conf::Edit;
-use shared::conf::connectivity::TARGETS_MAX;
-use shared::conf::edit::{AttributeChanges, TargetSpec};
-use shared::sentence;
+use model::conf::Edit;
+use model::conf::cluster::connectivity::TARGETS_MAX;
+use model::conf::edit::{AttributeChanges, TargetSpec};
+use model::sentence;
 
 use super::agents::{is_ping, report_unused};
 use super::cib::{Cib, Primitive};

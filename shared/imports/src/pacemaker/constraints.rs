@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use shared::conf::ElementId;
-use shared::sentence;
-use shared::sentence::Text;
+use model::conf::ElementId;
+use model::sentence;
+use model::sentence::Text;
 
 use super::cib::{Cib, ConstraintTarget, RESOURCES_MAX};
 use super::expressions::{self, Effect};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use shared::conf::Edit;
-use shared::conf::edit::HeuristicSpec;
-use shared::conf::secret;
-use shared::ids::NodeName;
-use shared::sentence;
+use model::conf::Edit;
+use model::conf::edit::HeuristicSpec;
+use model::conf::secrets::masking;
+use model::ids::NodeName;
+use model::sentence;
 
 use super::cib::{Cib, NODES_MAX, Node};
 use crate::File;
@@ -179,7 +179,7 @@ fn parse(text: &str, ledger: &mut Ledger) -> Vec<Setting> {
             // The command of a heuristic needs its quotes.
             let value = line.raw.split_once(':').filter(|_| key.starts_with("exec_")).map_or(value, |(_, raw)| raw);
             let (path, value) = (names.join("."), value.trim());
-            let shown = if key.trim() == "key" { secret::MASK } else { secret::shown(key.trim(), value) };
+            let shown = if key.trim() == "key" { masking::MASK } else { masking::shown(key.trim(), value) };
             let item = ledger.add(place, format!("{path}: {shown}"));
             let section = open.last().map_or(0, |(_, line)| *line);
             settings.push(Setting { item, path, value: value.to_owned(), section });

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use shared::conf::{BYTES_MAX, ElementId};
+use model::conf::{BYTES_MAX, ElementId};
 
 use super::cib::RESOURCES_MAX;
 use super::xml::Xml;

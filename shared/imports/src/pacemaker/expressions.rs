@@ -2,10 +2,10 @@
 
 use std::cmp::Ordering;
 
-use shared::conf::ElementId;
-use shared::conf::placement::Condition;
-use shared::sentence;
-use shared::sentence::Text;
+use model::conf::ElementId;
+use model::conf::services::placement::Condition;
+use model::sentence;
+use model::sentence::Text;
 
 use super::agents::sets_attributes;
 use super::cib::{Cib, Node};

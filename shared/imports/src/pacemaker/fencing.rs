@@ -3,14 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use shared::agents::fence_names::{is_same_argument, name_of_today};
-use shared::agents::fence_targets::{FenceTarget, fence_target, needs_address, switches_power};
-use shared::agents::sbd;
-use shared::conf::edit::{Attributes, InstanceSpec, MethodSpec};
-use shared::conf::{Edit, ElementId, is_xml_name, secret, watchdog};
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Text;
+use model::agents::fence_names::{is_same_argument, name_of_today};
+use model::agents::fence_targets::{FenceTarget, fence_target, needs_address, switches_power};
+use model::agents::sbd;
+use model::conf::cluster::watchdog;
+use model::conf::edit::{Attributes, InstanceSpec, MethodSpec};
+use model::conf::secrets::masking;
+use model::conf::{Edit, ElementId, is_xml_name};
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Text;
 
 use super::agents::is_fence_device;
 use super::cib::{Cib, Primitive};
@@ -251,7 +253,7 @@ fn report_device(cib: &Cib, device: &Device<'_>, names: &[NodeName], ledger: &mu
     if switch(cib.property("fencing-enabled")) == Some(false) {
         ledger.changed(item, "Pacemaker did not use it; now failed nodes are fenced");
     }
-    let has_password = device.arguments.keys().any(|name| secret::is_secret(name));
+    let has_password = device.arguments.keys().any(|name| masking::is_secret(name));
     if has_password && ledger.report.mistakes.iter().all(|mistake| mistake.rule != "passwords") {
         let (text, place) = ("the passwords of fence devices are in cluster.conf", ledger.place(item));
         ledger.report.note(place, "passwords", text, "once the cluster runs, move them with ccs --movesecrets");

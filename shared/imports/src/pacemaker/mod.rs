@@ -22,11 +22,11 @@ mod xml;
 
 use std::collections::BTreeMap;
 
+use model::conf::Edit;
+use model::ids::{NodeName, ResourceName};
+use model::sentence;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::conf::Edit;
-use shared::ids::{NodeName, ResourceName};
-use shared::sentence;
 
 pub use cib::RESOURCES_MAX;
 pub use xml::without_status;

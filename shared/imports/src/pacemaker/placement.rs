@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use shared::conf::placement::Condition;
-use shared::sentence;
+use model::conf::services::placement::Condition;
+use model::sentence;
 
 use super::agents::{PrimitiveMapping, has_copies, is_mirror};
 use super::cib::{Cib, CloneKind};

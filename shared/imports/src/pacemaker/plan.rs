@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use shared::sentence;
+use model::sentence;
 
 use super::agents::{PrimitiveMapping, guest, has_copies};
 use super::cib::{Cib, CloneKind};

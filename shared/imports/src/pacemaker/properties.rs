@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use shared::conf::Edit;
-use shared::conf::edit::Attributes;
-use shared::ids::NodeName;
-use shared::sentence;
+use model::conf::Edit;
+use model::conf::edit::Attributes;
+use model::ids::NodeName;
+use model::sentence;
 
 use super::cib::{Cib, KNOWN_META, Property};
 use super::values::{Values, get, switch};

@@ -1,7 +1,7 @@
 //! What a service does after a failure: `on-fail`, `migration-threshold` and `failure-timeout` of its primitives.
 
-use shared::conf::edit::Attributes;
-use shared::sentence;
+use model::conf::edit::Attributes;
+use model::sentence;
 
 use super::cib::{Cib, Primitive};
 use super::values::{INFINITY, Values, get, score, seconds, switch};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::sentence;
-use shared::sentence::Text;
+use model::sentence;
+use model::sentence::Text;
 
 use super::agents::{PrimitiveMapping, is_mirror};
 use super::cib::{Cib, CloneKind};

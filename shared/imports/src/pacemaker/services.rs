@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use shared::conf::Edit;
-use shared::conf::connectivity::NO_TARGETS;
-use shared::conf::edit::{Attributes, DomainSpec, ResourceSpec, ServiceSpec};
-use shared::conf::placement::PlacementRule;
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Text;
+use model::conf::Edit;
+use model::conf::cluster::connectivity::NO_TARGETS;
+use model::conf::edit::{Attributes, DomainSpec, ResourceSpec, ServiceSpec};
+use model::conf::services::placement::PlacementRule;
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
+use model::sentence::Text;
 
 use super::agents::{PrimitiveMapping, guest, is_about_cib, is_mirror, report_unused};
 use super::cib::{Cib, CloneKind, Primitive};

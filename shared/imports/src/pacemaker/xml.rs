@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use shared::conf::{BYTES_MAX, Document, EditError, ElementId};
-use shared::sentence;
+use model::conf::{BYTES_MAX, Document, EditError, ElementId};
+use model::sentence;
 
 use super::expansion;
 use super::values::{INFINITY, Values, score};

@@ -1,8 +1,8 @@
 //! The attributes that agents have set under Pacemaker. Some agents set a promotion score only when a copy starts, so
 //! the scores must survive a take-over.
 
-use shared::attributes::{AttributeChange, Scope};
-use shared::conf::{Document, ElementId};
+use model::attributes::{AttributeChange, Scope};
+use model::conf::{Document, ElementId};
 
 /// Pacemaker's own entries in the status of a node begin like this.
 const BOOKKEEPING: [&str; 6] = ["#", "fail-count-", "last-failure-", "probe_complete", "shutdown", "terminate"];

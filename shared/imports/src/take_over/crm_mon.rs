@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::conf::{Document, ElementId};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::conf::{Document, ElementId};
 
 /// The state of a Pacemaker cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

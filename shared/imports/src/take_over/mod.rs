@@ -10,10 +10,10 @@ mod review;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::ids::ResourceName;
+use model::sentence::Text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::ids::ResourceName;
-use shared::sentence::Text;
 
 pub use attributes::agent_attributes;
 pub use crm_mon::PacemakerStatus;

@@ -1,13 +1,13 @@
 //! What rgmanager's side must be like before it takes services over or hands them back.
 
-use shared::conf::delta::Delta;
-use shared::conf::model::{Conf, FenceInstance, Node};
-use shared::conf::watchdog;
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::{ClusterStatus, Membership, Reason, ServiceStatus};
-use shared::text::ServiceState;
+use model::conf::changes::delta::Delta;
+use model::conf::cluster::watchdog;
+use model::conf::types::{Conf, FenceInstance, Node};
+use model::ids::NodeName;
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::sentence::Text;
+use model::status::{ClusterStatus, Membership, Reason, ServiceStatus};
 
 /// The devices that must report the node as on. `Err`: it has no fence method.
 pub fn devices_to_query(node: &Node) -> Result<Vec<&FenceInstance>, Text> {

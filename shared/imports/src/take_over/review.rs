@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared::adoption::{AdoptionForecast, Placement};
-use shared::conf::model::{Conf, Service};
-use shared::conf::replicated::{copy_name, is_part};
-use shared::ids::{NodeName, ResourceName, ServiceName};
-use shared::sentence;
-use shared::sentence::Text;
-use shared::tree::start_order;
+use model::adoption::{AdoptionForecast, Placement};
+use model::conf::services::replicated::{copy_name, is_part};
+use model::conf::services::start_order::start_order;
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeName, ResourceName, ServiceName};
+use model::sentence;
+use model::sentence::Text;
 
 use super::{PacemakerForecast, PacemakerStatus, TakeOverFacts};
 
@@ -195,7 +195,7 @@ mod tests {
         let mut pacemaker = PacemakerForecast { planned: now.clone(), now, after_loss: BTreeMap::new() };
         let mut forecast = AdoptionForecast::default();
         change(&mut text, &mut facts, &mut pacemaker, &mut forecast);
-        let (conf, facts) = (shared::conf::load_view(&text).unwrap(), BTreeMap::from([("n1".into(), facts)]));
+        let (conf, facts) = (model::conf::load_view(&text).unwrap(), BTreeMap::from([("n1".into(), facts)]));
         let review = Review { conf: &conf, successors: &successors, facts: &facts, pacemaker: &pacemaker };
         review.objections(&forecast, false).iter().map(ToString::to_string).collect()
     }

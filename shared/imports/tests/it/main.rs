@@ -8,7 +8,7 @@ use imports::{Answers, Import};
 
 /// The new cluster.conf, which must be valid.
 fn conf(import: &Import) -> String {
-    let text = import.document.as_ref().map(shared::conf::Document::print).unwrap_or_default();
+    let text = import.document.as_ref().map(model::conf::Document::print).unwrap_or_default();
     assert!(!import.report.has_errors(), "{:#?}\n{text}", import.report.mistakes);
     text
 }

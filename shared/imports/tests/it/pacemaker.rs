@@ -3,7 +3,7 @@
 use imports::Import;
 use imports::pacemaker::{self, Input, PacemakerFiles};
 use imports::report::Outcome::{Changed, NotTranslated, Translated};
-use shared::conf::Document;
+use model::conf::Document;
 
 use crate::{answers, assert_line, assert_values, conf, not_started, rules, values};
 

@@ -1,13 +1,14 @@
 //! Keeps secrets out of text that other programs wrote: the output of agents, logs and support bundles.
-//! `shared::conf::secret` defines which names hold secrets.
+//! `model::conf::secrets::masking` defines which names hold secrets.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 
+use model::conf::Document;
+use model::conf::secrets::masking::{self, MASK, is_secret};
+use model::conf::secrets::sealed;
 use serde_json::Value;
-use shared::conf::secret::{self, MASK, is_secret};
-use shared::conf::{Document, sealed};
 
 /// In a log, a shorter secret is masked only as a whole word. `key="1"` would otherwise mask every such digit.
 const SHORT_BYTES: usize = 4;
@@ -34,7 +35,7 @@ impl Mask {
     /// The secrets that a cluster.conf has in plain text, even if it is malformed, and further ones.
     pub fn of_conf(text: &str, further: &[String]) -> Self {
         let parsed = sealed::plain(&Document::parse(text).0, |_, _, _| false);
-        let written = secret::find(text).into_iter().map(|(_, place)| &text[place]);
+        let written = masking::find(text).into_iter().map(|(_, place)| &text[place]);
         let values = parsed.iter().map(|found| found.value.as_str()).chain(further.iter().map(String::as_str));
         Self::of(values.chain(written))
     }
@@ -56,7 +57,7 @@ impl Mask {
 
     /// Masks XML text such as cluster.conf.
     pub fn hide_in_conf(&self, text: &str) -> String {
-        self.hide(&secret::mask_text(text))
+        self.hide(&masking::mask_text(text))
     }
 
     /// Masks the strings of a JSON value, which stays valid.

@@ -4,8 +4,8 @@
 
 use std::fmt::Write as _;
 
-use shared::status::Membership;
-use shared::text::ServiceState;
+use model::rhel6_text::ServiceState;
+use model::status::Membership;
 
 /// Content type of the text.
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";

@@ -1,7 +1,7 @@
 //! The address of a web page as people paste it: a path, or a URL from the browser (RFC 3986).
 
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::sentence;
+use model::sentence::Sentence;
 
 const BYTES_MAX: usize = 1024;
 

@@ -1,9 +1,9 @@
 //! The period of a log or a support bundle, as people enter it. Times are microseconds since 1970, as in the journal.
 
+use model::sentence;
+use model::sentence::Text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::sentence;
-use shared::sentence::Text;
 
 pub const SECOND_US: u64 = 1_000_000;
 pub const HOUR_US: u64 = 3600 * SECOND_US;

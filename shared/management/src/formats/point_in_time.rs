@@ -1,8 +1,8 @@
 //! The target of a restore, as people type it or paste it from `clustat`, `date`, the journal or a log of PostgreSQL.
 //! A text that can mean two times is refused.
 
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::sentence;
+use model::sentence::Sentence;
 
 use super::period::{Clock, DAY_US, SECOND_US, age_us, time_text, zone_s};
 

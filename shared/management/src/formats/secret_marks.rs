@@ -1,5 +1,5 @@
 //! Replaces the secrets of a cluster.conf with marks for the text editor, and restores them when the text is saved.
-//! `shared::conf::secret` defines the secret attributes for all programs.
+//! `model::conf::secrets::masking` defines the secret attributes for all programs.
 //!
 //! A mark names its secret (`[secret bmc1.passwd]`) and is valid only as the whole value of a secret attribute.
 //! Anywhere else, it would reveal the secret to unauthorized users.
@@ -7,16 +7,16 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use shared::conf::secret;
-pub use shared::conf::secret::{MASK, holds_secret, is_secret, is_secret_setting};
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::conf::secrets::masking;
+pub use model::conf::secrets::masking::{MASK, holds_secret, is_secret, is_secret_setting};
+use model::sentence;
+use model::sentence::Sentence;
 
 /// Prefix of every mark.
 const MARK: &str = "[secret ";
 /// Maximum length of the element name in a mark.
 const OWNER_LENGTH_MAX: usize = 32;
-/// Attributes that name an element, as in `shared::conf::sealed`.
+/// Attributes that name an element, as in `model::conf::secrets::sealed`.
 const NAMING: [&str; 4] = ["name", "ref", "address", "mountpoint"];
 
 /// What a secret belongs to. A mark is valid only in the same kind of place.
@@ -110,7 +110,7 @@ fn owner(tag: &str) -> Option<&str> {
 fn find(text: &str) -> Vec<SecretSpan> {
     let mut tags = Tags::new(text);
     let mut found = Vec::new();
-    for (name, span) in secret::find(text).into_iter().filter(|(_, span)| !span.is_empty()) {
+    for (name, span) in masking::find(text).into_iter().filter(|(_, span)| !span.is_empty()) {
         let loose = !tags.read_to(span.start - 1);
         let spot = SecretScope { tag: tags.tag.clone(), attribute: name.to_owned(), loose };
         // Brackets and quotes in a secret must not count, because its mark has none.

@@ -1,10 +1,10 @@
 //! The fencing of all nodes in one change of cluster.conf: a power device first, the watchdog last. Used by luci's
 //! forms and by `ccs`.
 
-use shared::conf::Document;
-use shared::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
-use shared::conf::watchdog;
-use shared::ids::NodeName;
+use model::conf::Document;
+use model::conf::cluster::watchdog;
+use model::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
+use model::ids::NodeName;
 
 /// The name of a node's method with the power device.
 pub const METHOD: &str = "power";

@@ -1,12 +1,12 @@
 //! The guests of a hypervisor, and whether its login can fence them.
 
+use model::conf::cluster::qdevice::is_same_host;
+use model::conf::edit::Attributes;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Sentence;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::conf::edit::Attributes;
-use shared::conf::qdevice::is_same_host;
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Sentence;
 
 /// A fence device whose guests a node is to list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

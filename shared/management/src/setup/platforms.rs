@@ -1,9 +1,9 @@
 //! What the nodes are, and which fencing suits them. One table for luci's form and `ccs --setup`.
 
-use shared::agents::fence_arguments::PROXMOX;
-use shared::agents::fence_targets::{FenceTarget, fence_target, needs_address, switches_power};
-use shared::agents::metadata::AgentSchema;
-use shared::conf::edit::Attributes;
+use model::agents::fence_arguments::PROXMOX;
+use model::agents::fence_targets::{FenceTarget, fence_target, needs_address, switches_power};
+use model::agents::metadata::AgentSchema;
+use model::conf::edit::Attributes;
 
 use crate::wire::api::FenceHardware;
 pub use crate::wire::api::NodePlatform;

@@ -1,15 +1,15 @@
 //! The entries by which clients find a new service: a floating address, a probe port, or both.
 
+use model::conf::services::client_checks::{self, CheckKind};
+use model::conf::services::probe_port;
+use model::conf::types::{Conf, Service};
+use model::sentence;
+use model::sentence::Sentence;
 use serde::{Deserialize as _, Deserializer};
 use serde_json::Value;
-use shared::conf::client_check::{self, CheckKind};
-use shared::conf::model::{Conf, Service};
-use shared::conf::probe;
-use shared::sentence;
-use shared::sentence::Sentence;
 
 use super::databases::Invalid;
-use super::databases::wanted::{bare, invalid, network};
+use super::databases::input::{bare, invalid, network};
 
 /// SSH, luci and ricci.
 const RESERVED: [u16; 3] = [22, 8084, 11111];
@@ -31,8 +31,8 @@ pub fn conflict(port: Option<u16>, used: impl IntoIterator<Item = u16>) -> Optio
 
 /// The ports of a service, as far as cluster.conf shows them.
 pub fn ports_of(service: &Service) -> impl Iterator<Item = u16> {
-    let (_, server) = client_check::defaults(CheckKind::Tcp, &service.tree);
-    service.checks.iter().filter_map(|check| check.port).chain(server).chain(probe::port(&service.tree))
+    let (_, server) = client_checks::defaults(CheckKind::Tcp, &service.tree);
+    service.checks.iter().filter_map(|check| check.port).chain(server).chain(probe_port::port(&service.tree))
 }
 
 /// The address, which is empty only with a probe port, and that port.

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::{Sentence, Text};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::{Sentence, Text};
 
 use crate::wire::severity::Severity;
 

@@ -3,15 +3,15 @@
 
 use std::fmt;
 
+use model::conf::cluster::qdevice::{PORT, is_same_host};
+use model::conf::types::Conf;
+use model::conf::{Edit, Severity, apply, drop_known_errors, load};
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{ClusterStatus, Membership};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::conf::model::Conf;
-use shared::conf::qdevice::{PORT, is_same_host};
-use shared::conf::{Edit, Severity, apply, drop_known_errors, load};
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::status::{ClusterStatus, Membership};
 
 /// A certificate has about 5,000 bytes.
 pub const CERTIFICATE_BYTES_MAX: usize = 32 * 1024;

@@ -6,9 +6,9 @@ use std::io;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use model::ids::NodeName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::ids::NodeName;
 
 use crate::formats::masking::Mask;
 use crate::formats::period::{DAY_US, Period, SECOND_US, time_text};

@@ -1,16 +1,16 @@
 //! The log of a node or a service: which entries of the journal belong to it, and how the logs of several nodes merge.
-//! `commands::logs` runs `journalctl`; luci and `clustat --bundle` merge.
+//! `commands::cluster::logs` runs `journalctl`; luci and `clustat --bundle` merge.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::agents::servers::unit_of;
+use model::conf::services::start_order::start_order;
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeName, ServiceName};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use shared::agents::servers::unit_of;
-use shared::conf::model::{Conf, Service};
-use shared::ids::{NodeName, ServiceName};
-use shared::tree::start_order;
 
 use crate::formats::masking::Mask;
 use crate::formats::passwords::Passwords;
@@ -336,7 +336,7 @@ mod tests {
     }
 
     fn selection(query: &LogQuery) -> Selection {
-        Selection::new(query, shared::conf::load_view(CONF).as_ref(), Mask::of(["hunter2"]))
+        Selection::new(query, model::conf::load_view(CONF).as_ref(), Mask::of(["hunter2"]))
     }
 
     fn read(query: &LogQuery, records: Vec<JournalRecord>) -> NodeLog {

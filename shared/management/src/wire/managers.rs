@@ -1,8 +1,8 @@
 //! The managers that are paired with a node: each luci, and each user of `ccs`. Root on a node logs in instead.
 
+use model::ids::{NodeName, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::ids::{NodeName, Time};
 
 /// Hexadecimal digits of a SHA-256.
 pub const FINGERPRINT_DIGITS: usize = 64;

@@ -1,10 +1,10 @@
 //! Package updates on a node: the bodies of `api::path::PACKAGE_UPDATE`. A client can only start the update; the node
 //! chooses the commands.
 
+use model::sentence;
+use model::sentence::Sentence;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::sentence;
-use shared::sentence::Sentence;
 
 /// Whether a node can update its packages, and its latest update.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

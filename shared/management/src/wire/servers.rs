@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::Path;
 
+use model::conf::services::client_checks::CheckKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::conf::client_check::CheckKind;
 
 /// A server whose packages ricci knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

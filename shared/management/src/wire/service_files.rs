@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use model::conf::services::service_files::FileSet;
+use model::conf::services::{replicated, start_order};
+use model::ids::{NodeName, ServiceName, Time};
+use model::rhel6_text::shell_word;
+use model::sentence;
+use model::sentence::Text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::conf::service_files::FileSet;
-use shared::ids::{NodeName, ServiceName, Time};
-use shared::sentence;
-use shared::sentence::Text;
-use shared::text::shell_word;
 
 /// Of a list in a text.
 const NAMES_SHOWN: usize = 8;
@@ -23,14 +24,14 @@ pub struct Programs {
 
 impl Programs {
     /// None for a service that runs on several nodes.
-    pub fn of(service: &shared::conf::model::Service) -> Self {
-        use shared::agents::mapping::{Runner, map};
+    pub fn of(service: &model::conf::types::Service) -> Self {
+        use model::agents::mapping::{Runner, map};
         if service.copies || service.database.is_some() {
             return Self::default();
         }
         let mut files = Vec::new();
-        let resources = shared::tree::start_order(service).into_iter();
-        for mut mapped in resources.filter(|it| shared::conf::replicated::part(it).is_none()).flat_map(map) {
+        let resources = start_order::start_order(service).into_iter();
+        for mut mapped in resources.filter(|it| replicated::part(it).is_none()).flat_map(map) {
             match mapped.runner {
                 Runner::Lsb { script } => files.push(script),
                 _ if service.name.as_str().starts_with("vm:") => {}
@@ -38,7 +39,7 @@ impl Programs {
                     .extend(["configfile", "conffile", "config"].iter().filter_map(|it| mapped.parameters.remove(*it))),
             }
         }
-        Self { units: shared::agents::servers::units_of(service), files }
+        Self { units: model::agents::servers::units_of(service), files }
     }
 
     pub fn is_empty(&self) -> bool {

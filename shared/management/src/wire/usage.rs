@@ -1,8 +1,8 @@
 //! How busy a node is, computed from the tables of `/proc` (proc(5)). ricci reads them; luci keeps the last day.
 
+use model::ids::NodeId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::ids::NodeId;
 
 use crate::wire::api::FileSystem;
 

@@ -9,18 +9,18 @@ use std::collections::BTreeSet;
 
 use calls::claims::Claim;
 use management::wire::service_files::{FilesAction, FilesStep};
+use model::conf::edit::Edit;
+use model::conf::services::service_files::{EXCEPT, FILES, FileSet, write_paths};
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
+use model::sentence::{Sentence, Text};
 use serde::{Deserialize, Serialize};
-use shared::conf::edit::Edit;
-use shared::conf::service_files::{EXCEPT, FILES, FileSet, write_paths};
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::{Sentence, Text};
 
-use crate::cluster::model;
-use crate::context::{Context, saved};
-use crate::failure::Result;
-use crate::preview::Preview;
-use crate::procedure::{Preconditions, Procedure, Stage, called};
+use crate::runner::cluster::model;
+use crate::runner::context::{Context, saved};
+use crate::runner::failure::Result;
+use crate::runner::preview::Preview;
+use crate::runner::procedure::{Preconditions, Procedure, Stage, called};
 
 pub use review::{FileChoice, NONE, PROPOSED, proposed};
 pub use versions::{FileVersions, StoredFileVersion, versions};

@@ -1,13 +1,13 @@
 //! A task replaces only the files and paths that its review has seen, however late it runs.
 
 use management::wire::service_files::{FileDifferences, file_list};
-use shared::ids::NodeName;
-use shared::sentence;
+use model::ids::NodeName;
+use model::sentence;
 
 use super::{Step, SyncFiles};
-use crate::cluster::model;
-use crate::context::Context;
-use crate::failure::{Failure, Result, outdated};
+use crate::runner::cluster::model;
+use crate::runner::context::Context;
+use crate::runner::failure::{Failure, Result, outdated};
 
 fn require_unedited(node: &NodeName, edited: &[String]) -> Result<()> {
     let text = sentence!(

@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 
 use management::setup::review::{Review, error, warning};
 use management::wire::service_files::{CompareFiles, FileDifferences, Programs, file_list};
+use model::conf::services::service_files::{FileSet, is_within, objection, read_paths};
+use model::conf::types::{Conf, Service};
+use model::feature::Feature;
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use shared::conf::model::{Conf, Service};
-use shared::conf::service_files::{FileSet, is_within, objection, read_paths};
-use shared::feature::Feature;
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
 
 use super::SyncFiles;
 use super::versions::{StoredFileVersion, number, versions};
-use crate::cluster::{Cluster, model};
-use crate::entries::nodes_of;
-use crate::failure::{Failure, Result};
+use crate::runner::cluster::{Cluster, model};
+use crate::runner::entries::nodes_of;
+use crate::runner::failure::{Failure, Result};
 
 /// Among the paths, it stands for those that the nodes propose.
 pub const PROPOSED: &str = "proposed";

@@ -2,17 +2,17 @@
 
 use futures_util::future::join_all;
 use management::wire::service_files::{FileHistory, FileVersion, file_names};
+use model::conf::services::service_files::FileSet;
+use model::conf::types::Conf;
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
+use model::sentence::Text;
 use schemars::JsonSchema;
 use serde::Serialize;
-use shared::conf::model::Conf;
-use shared::conf::service_files::FileSet;
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Text;
 
-use crate::cluster::Cluster;
-use crate::entries::nodes_of;
-use crate::failure::Failure;
+use crate::runner::cluster::Cluster;
+use crate::runner::entries::nodes_of;
+use crate::runner::failure::Failure;
 
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[schemars(rename = "KeptVersion")]

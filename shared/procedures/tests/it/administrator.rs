@@ -1,12 +1,12 @@
 //! What an administrator does between the failure of a task and its retry.
 
 use management::setup::folders;
+use model::conf::check::services::data::check_data;
+use model::conf::{Document, Edit, Severity, apply, load};
+use model::ids::{ConfVersion, ServiceName};
+use model::placement::is_allowed;
+use model::status::Command;
 use procedures::{Plan, TaskKind};
-use shared::conf::check::data::check_data;
-use shared::conf::{Document, Edit, Severity, apply, load};
-use shared::ids::{ConfVersion, ServiceName};
-use shared::placement::is_allowed;
-use shared::status::Command;
 
 use crate::fake::{Fake, Job};
 use crate::world::World;

@@ -2,15 +2,16 @@
 
 use management::setup::applications::project::Project;
 use management::setup::applications::{ImageSource, InspectedProject, ProjectFacts};
+use model::conf::services::compose::Application;
+use model::conf::services::start_order;
+use model::conf::types::Service;
+use model::ids::NodeName;
 use procedures::Plan;
-use procedures::application::adopt::AddApplication;
-use procedures::application::move_volumes::MoveVolumes;
-use procedures::application::remove::RemoveApplication;
-use procedures::application::update::UpdateApplication;
+use procedures::applications::adopt::AddApplication;
+use procedures::applications::move_volumes::MoveVolumes;
+use procedures::applications::remove::RemoveApplication;
+use procedures::applications::update::UpdateApplication;
 use serde_json::{Value, json};
-use shared::conf::compose::Application;
-use shared::conf::model::Service;
-use shared::ids::NodeName;
 
 use crate::administrator::shop;
 use crate::data::DIRECTORY;
@@ -42,12 +43,12 @@ pub(crate) fn step(world: &mut World, step: &Value) -> Value {
         Some("resume" | "return") => world.data.runs_by_hand = true,
         _ => {}
     }
-    json!({ "text": shared::sentence::Text::from("done"), "images": { "web": NEW_IMAGE }, "tags": {} })
+    json!({ "text": model::sentence::Text::from("done"), "images": { "web": NEW_IMAGE }, "tags": {} })
 }
 
 /// The containers restart with every version.
 pub(crate) fn resources(world: &World, service: &Service) -> Vec<Value> {
-    let projects = shared::tree::start_order(service).into_iter().filter(|resource| resource.kind == "compose");
+    let projects = start_order::start_order(service).into_iter().filter(|resource| resource.kind == "compose");
     projects.map(|own| json!({ "name": own.name, "depth": 0, "state": "started", "at": world.conf.version })).collect()
 }
 

@@ -2,12 +2,12 @@
 
 use management::formats::period::Clock;
 use management::setup::databases::backups::{BackupEntries, RestoreEntries, RestoreReview, WorkKind};
-use procedures::backup::BackUp;
-use procedures::restore::Restore;
+use model::ids::{NodeName, ServiceName, Time};
+use model::status::StoredBackup;
+use procedures::databases::backups::BackUp;
+use procedures::databases::restore::Restore;
 use procedures::{Cluster as _, Plan, RunOutcome};
 use serde_json::json;
-use shared::ids::{NodeName, ServiceName, Time};
-use shared::status::StoredBackup;
 
 use crate::fake::{Fake, Fault, Job};
 use crate::faults::{carry_through, owner, withstands};

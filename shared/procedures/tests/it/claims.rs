@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use procedures::drill::DrillTarget;
-use procedures::fence_test::FenceTest;
-use procedures::leave::DeleteNode;
-use procedures::maintenance::Maintenance;
-use procedures::{Cluster, Plan, Result, RunOutcome, keepalived, take_over};
+use procedures::clusters::leave::DeleteNode;
+use procedures::clusters::maintenance::Maintenance;
+use procedures::drills::{DrillTarget, rehearsal};
+use procedures::fence_tests::FenceTest;
+use procedures::take_over::{hand_back, keepalived, pacemaker};
+use procedures::{Cluster, Plan, Result, RunOutcome, clusters};
 
 use crate::fake::{Fake, Fault, Job};
 use crate::faults::{beside_keepalived, names, three, under_pacemaker};
@@ -125,7 +126,7 @@ fn claim_ends_without_its_holder_but_its_node_counts_while_it_is_down() {
 #[test]
 fn task_in_line_is_reviewed_again() {
     let fake = Fake::new(three());
-    let rehearsal = fake.get(procedures::rehearsal::Rehearsal::plan(&fake, &shared::ids::ServiceName::parse("web"))).0;
+    let rehearsal = fake.get(rehearsal::Rehearsal::plan(&fake, &model::ids::ServiceName::parse("web"))).0;
     let (first, second) =
         (Job::new(&fake, "a", DeleteNode { node: "n3".into(), out_of_reach: false }), Job::new(&fake, "b", rehearsal));
     let (_, end) = fake.block_on(join(first.run(), second.run())).expect("no kill");
@@ -138,7 +139,7 @@ fn repairs_work_without_quorum_and_everything_with_an_older_ricci() {
     fake.world().nodes.values_mut().for_each(|node| node.is_old = true);
     assert!(fake.block_on(Job::new(&fake, "a", reboots(&["n1"])).run()).as_ref().is_some_and(is_done));
     ["n2", "n3"].into_iter().for_each(|node| take_down(&fake, node));
-    let pair = Job::new(&fake, "b", procedures::join::PairNode { node: "n1".into(), others: Vec::new() });
+    let pair = Job::new(&fake, "b", clusters::join::PairNode { node: "n1".into(), others: Vec::new() });
     assert!(fake.block_on(pair.run()).as_ref().is_some_and(is_done));
 }
 
@@ -156,13 +157,13 @@ fn fencing_is_checked_again_after_pacemaker_is_held() {
 #[test]
 fn record_of_a_take_over_counts_only_while_it_is_halfway() {
     let fake = Fake::new(under_pacemaker());
-    let interrupted = || fake.get(take_over::interrupted(&fake, &conf(3, WEB)));
+    let interrupted = || fake.get(pacemaker::interrupted(&fake, &conf(3, WEB)));
     fake.script().fault = Some(("6 done".into(), Fault::Kill));
     assert!(fake.block_on(Job::new(&fake, "a", crate::faults::take_over()).run()).is_none());
     assert!(interrupted());
     // The hand-back stops before it ends maintenance mode, so the records stay.
     fake.script().fault = Some(("4 running".into(), Fault::Kill));
-    assert!(fake.block_on(Job::new(&fake, "b", procedures::hand_back::HandBack { nodes: names(3) }).run()).is_none());
+    assert!(fake.block_on(Job::new(&fake, "b", hand_back::HandBack { nodes: names(3) }).run()).is_none());
     assert!(fake.world().node("n1").record.is_some() && !interrupted());
 }
 

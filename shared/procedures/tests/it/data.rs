@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use management::setup::folders::{BackingSpace, Contents, DataState, FolderData, FolderFacts, FolderStep};
 use management::setup::storage::drbd::{Condition, Resource};
 use management::wire::api::ProblemCode;
-use shared::ids::NodeName;
+use model::ids::NodeName;
 
 pub(crate) const DIRECTORY: &str = "/srv/shop";
 

@@ -1,6 +1,6 @@
 //! What a drill says while it waits.
 
-use procedures::drill::DrillTarget;
+use procedures::drills::DrillTarget;
 
 use crate::fake::{Fake, Job};
 use crate::faults::{carry_through, owner, with_database};

@@ -10,15 +10,15 @@ use std::time::Duration;
 
 use calls::{Exchange, RicciError};
 use management::wire::api::{Problem, ProblemCode};
-use procedures::drill::DrillTarget;
+use model::ids::{ConfVersion, NodeName, Time};
+use model::sentence::Text;
+use model::status::Command;
+use procedures::drills::DrillTarget;
 use procedures::{
     BoxFuture, Cluster, EditConf, Event, Failure, NoteKey, Plan, Registration, RequestState, Result, RunOutcome,
     StepRecord, StepState, Task, TaskControl, View,
 };
 use serde_json::Value;
-use shared::ids::{ConfVersion, NodeName, Time};
-use shared::sentence::Text;
-use shared::status::Command;
 
 use crate::world::World;
 
@@ -99,7 +99,7 @@ impl Fake {
     }
 
     pub(crate) fn drill(&self, target: &DrillTarget) -> Plan {
-        procedures::drill::Drill { accepted: self.get(procedures::drill::predict(self, target)) }.into()
+        procedures::drills::Drill { accepted: self.get(procedures::drills::predict(self, target)) }.into()
     }
 
     /// Does `work`, unless the script has a fault for it.

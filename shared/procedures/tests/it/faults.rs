@@ -6,14 +6,14 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use management::setup::databases::NewDatabase;
-use procedures::drill::DrillTarget;
-use procedures::take_over::{ConfSource, TakeOver};
-use procedures::{
-    Plan, RunOutcome, copy, database, fence_test, hand_back, join, keepalived, leave, maintenance, rehearsal,
-    rolling_restart, storage, template, witness,
-};
+use model::ids::{NodeName, ServiceName};
+use procedures::clusters::{join, leave, maintenance, witness};
+use procedures::databases::{add, add_copy, rolling_restart};
+use procedures::drills::{DrillTarget, rehearsal};
+use procedures::take_over::pacemaker::{ConfSource, TakeOver};
+use procedures::take_over::{hand_back, keepalived};
+use procedures::{Plan, RunOutcome, fence_tests, storage, templates};
 use serde_json::{Value, json};
-use shared::ids::{NodeName, ServiceName};
 
 use crate::administrator::{HABITS, interfere};
 use crate::fake::{Fake, Fault, Job};
@@ -227,7 +227,9 @@ fn cluster_is_destroyed() {
 fn fencing_is_tested_with_one_power_cycle() {
     withstands(
         three,
-        |fake| fake.get(fence_test::FenceTest::plan(fake, &names(1), &names(3), fence_test::Depth::PowerCycle)).into(),
+        |fake| {
+            fake.get(fence_tests::FenceTest::plan(fake, &names(1), &names(3), fence_tests::Depth::PowerCycle)).into()
+        },
         |world| world.deeds == ["fence n1"] && world.is_online(&"n1".into()),
     );
 }
@@ -236,7 +238,7 @@ fn fencing_is_tested_with_one_power_cycle() {
 fn watchdog_and_fence_device_of_one_node_after_the_other_are_tested_once() {
     withstands(
         three,
-        |_| fence_test::FenceTest { nodes: names(2), testers: names(3), power: true, watchdogs: names(1) }.into(),
+        |_| fence_tests::FenceTest { nodes: names(2), testers: names(3), power: true, watchdogs: names(1) }.into(),
         |world| world.deeds == ["watchdog n1", "fence n1", "fence n2"] && world.most_down == 1,
     );
 }
@@ -317,15 +319,15 @@ fn service_is_created_from_a_template() {
     let plan = |fake: &Fake| {
         let wanted = json!({ "template": "redis", "name": "shop", "address": "10.0.0.6" });
         let (wanted, text) = (serde_json::from_value(wanted).expect("entries"), fake.world().text.clone());
-        fake.get(template::review(fake, &wanted, &text)).creation.into()
+        fake.get(templates::review(fake, &wanted, &text)).creation.into()
     };
     withstands(three, plan, |world| owner(world, "shop") == "n1" && has_passwords(world, 1));
 }
 
-fn new_database(fake: &Fake) -> database::AddDatabase {
+fn new_database(fake: &Fake) -> add::AddDatabase {
     let entries = json!({ "name": "db", "type": "postgresql", "address": "10.0.0.83", "nodes": "n1 n2" });
     let entries: NewDatabase = serde_json::from_value(entries).expect("entries");
-    let (review, database) = fake.get(database::AddDatabase::plan(fake, &entries));
+    let (review, database) = fake.get(add::AddDatabase::plan(fake, &entries));
     database.unwrap_or_else(|| panic!("{:?}", review.findings))
 }
 
@@ -358,7 +360,7 @@ fn copy_is_added() {
         world
     };
     let plan = |fake: &Fake| {
-        let (review, copy) = fake.get(copy::AddCopy::plan(fake, &ServiceName::parse("db"), "n3", "n3"));
+        let (review, copy) = fake.get(add_copy::AddCopy::plan(fake, &ServiceName::parse("db"), "n3", "n3"));
         copy.unwrap_or_else(|| panic!("{:?}", review.findings)).into()
     };
     withstands(world, plan, |world| world.text.contains("failoverdomainnode name=\"n3\"") && has_passwords(world, 2));

@@ -2,14 +2,14 @@
 
 use management::setup::folders::{DataState, edits};
 use management::setup::review::Review;
-use procedures::folder::add::AddFolder;
-use procedures::folder::grow::GrowFolder;
-use procedures::folder::remove::RemoveFolder;
-use procedures::{Plan, RunOutcome, template};
+use model::conf::check::services::data::check_data;
+use model::conf::{Document, apply, load};
+use model::status::Command;
+use procedures::folders::add::AddFolder;
+use procedures::folders::grow::GrowFolder;
+use procedures::folders::remove::RemoveFolder;
+use procedures::{Plan, RunOutcome, templates};
 use serde_json::json;
-use shared::conf::check::data::check_data;
-use shared::conf::{Document, apply, load};
-use shared::status::Command;
 
 use crate::administrator::{Action, save, shop};
 use crate::data::DIRECTORY;
@@ -108,7 +108,7 @@ fn template_puts_the_newest_data_into_its_folder() {
     let plan = |fake: &Fake| {
         let wanted = json!({ "template": "redis", "name": "shop", "address": "10.0.0.6", "size": "1G", "mountpoint": DIRECTORY });
         let (wanted, text) = (serde_json::from_value(wanted).expect("entries"), fake.world().text.clone());
-        fake.get(template::review(fake, &wanted, &text)).creation.into()
+        fake.get(templates::review(fake, &wanted, &text)).creation.into()
     };
     withstands(by_hand, plan, is_on_folder);
 }

@@ -1,9 +1,9 @@
 //! Planned moves to a node on which clients get errors.
 
-use procedures::fence_test::FenceTest;
-use procedures::leave::DeleteNode;
-use procedures::maintenance::Maintenance;
-use procedures::rehearsal::Rehearsal;
+use procedures::clusters::leave::DeleteNode;
+use procedures::clusters::maintenance::Maintenance;
+use procedures::drills::rehearsal::Rehearsal;
+use procedures::fence_tests::FenceTest;
 use procedures::{Plan, RunOutcome};
 
 use crate::fake::{Fake, Fault, Job};

@@ -1,6 +1,6 @@
 //! Planned work on the network.
 
-use procedures::network_work::NetworkWork;
+use procedures::clusters::network_work::NetworkWork;
 
 use crate::faults::{three, withstands};
 

@@ -4,17 +4,17 @@
 use management::setup::applications::ImageSource;
 use management::setup::storage::sbd::{NodeSbd, SbdDisk, Slot};
 use management::setup::storage::{NodeStorage, Session};
-use procedures::application::adopt::AddApplication;
-use procedures::application::remove::RemoveApplication;
-use procedures::application::update::UpdateApplication;
-use procedures::leave::{DeleteNode, lost_copies};
-use procedures::network_work::NetworkWork;
+use model::conf::check::services::data::check_data;
+use model::conf::{Severity, load};
+use procedures::applications::adopt::AddApplication;
+use procedures::applications::remove::RemoveApplication;
+use procedures::applications::update::UpdateApplication;
+use procedures::clusters::leave::{DeleteNode, lost_copies};
+use procedures::clusters::network_work::NetworkWork;
+use procedures::clusters::witness::Witness;
 use procedures::storage::Storage;
-use procedures::witness::Witness;
-use procedures::{Plan, RunOutcome, template};
+use procedures::{Plan, RunOutcome, templates};
 use serde_json::{Value, json};
-use shared::conf::check::data::check_data;
-use shared::conf::{Severity, load};
 
 use crate::administrator::{save, shop};
 use crate::applications::{NEW_IMAGE, OLD_IMAGE, adopted, update};
@@ -129,7 +129,7 @@ fn no_server_is_stopped_for_a_service_that_an_older_member_would_refuse() {
     let plan = |fake: &Fake| -> Plan {
         let wanted = json!({ "template": "redis", "name": "shop", "address": "10.0.0.6", "probe_port": 8008 });
         let (wanted, text) = (serde_json::from_value(wanted).expect("entries"), fake.world().text.clone());
-        fake.get(template::review(fake, &wanted, &text)).creation.into()
+        fake.get(templates::review(fake, &wanted, &text)).creation.into()
     };
     let with_protocol = |protocol| {
         let mut world = three();

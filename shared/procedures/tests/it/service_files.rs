@@ -2,10 +2,10 @@
 
 use management::wire::api::ProblemCode;
 use management::wire::service_files::{CompareFiles, FilesAction, FilesStep};
+use model::ids::{NodeName, ServiceName};
 use procedures::RunOutcome;
 use procedures::service_files::{FileChoice, SyncFiles};
 use serde_json::{Value, json};
-use shared::ids::{NodeName, ServiceName};
 
 use crate::administrator::save;
 use crate::fake::{Fake, Fault, Job};

@@ -12,20 +12,20 @@ use management::setup::folders::{self, DataState};
 use management::setup::storage::{Disk, NodeStorage, Session};
 use management::wire::api::{CheckConf, FenceTest, ProblemCode, Secret, WatchdogTest};
 use management::wire::servers::{self, ServerFacts};
-use procedures::Event;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
-use shared::conf::model::{Conf, Service};
-use shared::conf::{digest, load};
-use shared::ids::{NodeName, ServiceName, Time};
-use shared::status::{
+use model::conf::types::{Conf, Service};
+use model::conf::{digest, load};
+use model::ids::{NodeName, ServiceName, Time};
+use model::placement::why::{Assumption, PredictedChange, Prediction};
+use model::rhel6_text::{ResultCode, ServiceState};
+use model::status::{
     BackupStatus, ClientCheckState, ClientCheckStatus, ClusterStatus, Command, CopyRole, CopyStatus, DatabaseStatus,
     Fact, FactKind, FactSeverity, FenceConfirmationKind, FenceOutcome, Protection, Reason, Refusal, RestorablePeriod,
     StoredBackup, Subject,
 };
-use shared::text::{ResultCode, ServiceState};
-use shared::why::{Assumption, PredictedChange, Prediction};
+use procedures::Event;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 use crate::administrator::shop;
 use crate::applications;
@@ -178,7 +178,7 @@ impl World {
             most_down: 0,
             is_in_maintenance: false,
             fencing_works: true,
-            protocol: shared::feature::PROTOCOL,
+            protocol: model::feature::PROTOCOL,
             revision: 0,
             status: None,
         };
@@ -288,7 +288,7 @@ impl World {
         let backup = Some(Box::new(BackupStatus { last: self.backups.last.clone(), ..BackupStatus::default() }));
         let copy = |node: &NodeName| {
             let role = if primary.as_ref() == Some(node) { CopyRole::Primary } else { CopyRole::Streaming };
-            let figures = shared::status::CopyFigures { restart, backup: backup.clone(), ..Default::default() };
+            let figures = model::status::CopyFigures { restart, backup: backup.clone(), ..Default::default() };
             CopyStatus { node: node.clone(), role, figures, ..CopyStatus::default() }
         };
         let copies = self.conf.copy_nodes(service).map(|node| copy(&node.name)).collect();
@@ -467,7 +467,7 @@ impl World {
             () if is(calls::BACKUP_WORK.spec) => to_json(self.work(name, &body(exchange))),
             () if is(calls::TAKE_OVER_RECORD.spec) => json!({ "text": node.record }),
             () if is(calls::PACEMAKER_FILES.spec) => json!({ "cib_xml": "", "corosync_conf": "" }),
-            () if is(calls::ADOPTION_FORECAST.spec) => to_json(shared::adoption::AdoptionForecast::default()),
+            () if is(calls::ADOPTION_FORECAST.spec) => to_json(model::adoption::AdoptionForecast::default()),
             () if is(calls::PACEMAKER_FORECAST.spec) => {
                 let mut forecast = PacemakerForecast::default();
                 forecast.now.is_in_maintenance = self.is_in_maintenance;

@@ -116,9 +116,9 @@ async fn climb_to_the_top(suite: &Suite, console: &Console) -> Result<()> {
 fn owner_of_web(suite: &Suite) -> Result<usize> {
     wait_for("web to run", SOON, || {
         let said = suite.lab.sh(Endpoint::Host(1), "clustat -o json").ok()?;
-        let status: shared::status::ClusterStatus = serde_json::from_str(&said.stdout).ok()?;
+        let status: model::status::ClusterStatus = serde_json::from_str(&said.stdout).ok()?;
         let web = status.services.iter().find(|service| service.name.to_string() == "service:web")?;
-        let started = web.state == shared::text::ServiceState::Started;
+        let started = web.state == model::rhel6_text::ServiceState::Started;
         let owner = web.owner.as_ref().filter(|_| started)?;
         (1..=suite.lab.hosts()).find(|host| host_name(*host) == owner.as_str())
     })

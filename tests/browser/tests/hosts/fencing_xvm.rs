@@ -14,7 +14,7 @@ use browser::console::{Console, text_of, unescape};
 use browser::person::until;
 use browser::suite::{RICCI_PASSWORD, Suite};
 use lab::{BackgroundCommand, Endpoint, Lab, host_name, wait_for};
-use shared::status::{ClusterStatus, FenceConfirmationKind};
+use model::status::{ClusterStatus, FenceConfirmationKind};
 
 const CLUSTER: &str = "virtual";
 const ROOT: &str = "/clusters/virtual";

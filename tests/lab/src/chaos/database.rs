@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use shared::status::{CopyRole, CopyStatus};
+use model::status::{CopyRole, CopyStatus};
 
 use super::{FORMING, HOSTS, Report, SeededRng};
 use crate::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};

@@ -1,7 +1,7 @@
 //! The faults, weighted by their number of entries.
 
 use anyhow::{Context, Result, ensure};
-use shared::socket::SocketRequest;
+use model::control_socket::SocketRequest;
 
 use super::SeededRng;
 use super::surroundings::{FILL, Infrastructure, MAKE_READ_ONLY};

@@ -184,7 +184,7 @@ fn round(
         // With further faults, the others may have no quorum.
         let _ = wait_for("the watchdog to fence", WATCHDOG_WAIT, || {
             let node = cluster.status(witness?)?.nodes.into_iter().nth(host - 1)?;
-            (node.member == shared::status::Membership::Absent).then_some(())
+            (node.member == model::status::Membership::Absent).then_some(())
         });
     }
     // A node that loses quorum is reset by its watchdog.
@@ -209,11 +209,11 @@ fn running(cluster: &Cluster, watches: &[(&str, HolderWatch)], limit: Duration) 
         }
         let agreed = (1..=HOSTS).all(|host| {
             cluster.status(host).is_some_and(|status| {
-                status.nodes.iter().all(|node| node.member == shared::status::Membership::Member)
+                status.nodes.iter().all(|node| node.member == model::status::Membership::Member)
                     && owners.iter().all(|(name, holders)| {
-                        let service = status.service(&shared::ids::ServiceName::parse(name));
+                        let service = status.service(&model::ids::ServiceName::parse(name));
                         service.is_some_and(|service| {
-                            service.state == shared::text::ServiceState::Started
+                            service.state == model::rhel6_text::ServiceState::Started
                                 && service.owner.as_ref().is_some_and(|owner| owner.0 == host_name(holders[0]))
                         })
                     })

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use shared::status::{CopyRole, DatabaseStatus, Protection};
-use shared::text::ServiceState;
+use model::rhel6_text::ServiceState;
+use model::status::{CopyRole, DatabaseStatus, Protection};
 
 pub use self::dialect::{DIALECTS, Dialect, MARIADB, POSTGRESQL, postgresql_login, postgresql_program};
 pub use self::writer::Writer;

@@ -16,7 +16,8 @@ use anyhow::{Context, Result};
 
 use super::Dialect;
 use crate::cluster::SERVICE_ADDRESS;
-use crate::{Endpoint, Lab, netns, wait_for};
+use crate::machine::netns;
+use crate::{Endpoint, Lab, wait_for};
 
 const WRITE_EVERY: Duration = Duration::from_millis(10);
 /// Without an acknowledgement for this long, the writer looks whether the address responds.

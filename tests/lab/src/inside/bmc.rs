@@ -14,8 +14,8 @@ use anyhow::{Context, Result, bail};
 use rustix::process::Signal;
 
 use super::SELF;
-use crate::plan::{self, BMC_PASSWORD, BMC_USER};
-use crate::{cgroup, netns};
+use crate::machine::{cgroup, netns};
+use crate::network::plan::{self, BMC_PASSWORD, BMC_USER};
 
 /// The simulator listens within tens of milliseconds of its start.
 const LISTEN_LIMIT: Duration = Duration::from_secs(5);

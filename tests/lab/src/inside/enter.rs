@@ -17,7 +17,7 @@ use rustix::process::{Pid, PidfdFlags, Signal};
 use rustix::thread::{ThreadNameSpaceType, UnshareFlags};
 
 use super::machine;
-use crate::{cgroup, netns};
+use crate::machine::{cgroup, netns};
 
 /// Exit code when the command could not be started, as shells do.
 pub(super) const CANNOT_RUN: i32 = 127;

@@ -16,8 +16,8 @@ use rustix::mount::{MountFlags, MountPropagationFlags, UnmountFlags};
 use rustix::process::Signal;
 
 use super::stage::BOOTED;
+use crate::network::plan;
 use crate::options::LabOptions;
-use crate::plan;
 use crate::run::SYSTEM_PATH;
 
 /// The file that backs a host's simulated kernel boot ID.

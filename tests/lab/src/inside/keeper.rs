@@ -17,11 +17,12 @@ use anyhow::{Context, Result, anyhow, bail};
 use super::bmc;
 use super::power::Power;
 use super::switch::{Switch, path_of};
+use crate::image;
+use crate::machine::{cgroup, disk, process, sweep};
+use crate::network::plan::{self, CONSOLE};
 use crate::options::LabOptions;
-use crate::plan::CONSOLE;
 use crate::protocol::{self, BmcMode, CableFault, HostState, LabState, Reply, Request};
 use crate::wait::epoch_s;
-use crate::{cgroup, image, plan, process, sweep};
 
 /// On a slow processor, an emulated host with Docker boots in two minutes.
 const EMULATION_DELAY: Duration = Duration::from_secs(240);
@@ -252,7 +253,7 @@ impl Keeper {
         let place = self.shared.folder.join("hosts").join(plan::host_name(host));
         fs::remove_dir_all(place.join("disk"))?;
         let _ = fs::remove_dir_all(place.join("work"));
-        crate::disk::lay_out(&self.shared.folder, host)
+        disk::lay_out(&self.shared.folder, host)
     }
 
     fn set_bmc(&self, host: usize, mode: BmcMode) -> Result<()> {

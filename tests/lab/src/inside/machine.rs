@@ -16,9 +16,9 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::mount::MountPropagationFlags;
 
 use super::init::{NOTIFY_OUTSIDE, bind_given, mount_disk};
-use crate::netns;
+use crate::machine::netns;
+use crate::network::plan::{self, Nic};
 use crate::options::LabOptions;
-use crate::plan::{self, Nic};
 
 /// Where `/lab/run` listens.
 const PORT: u16 = 514;

@@ -20,8 +20,9 @@ use super::SELF;
 use super::init::NOTIFY_OUTSIDE;
 use super::keeper::KeeperState;
 use super::stage::{BOOTED, NAMESPACES_MADE, PLUGGED};
+use crate::machine::cgroup;
+use crate::network::plan;
 use crate::wait::epoch_s;
-use crate::{cgroup, plan};
 
 /// A process may need a moment to leave the kernel after SIGKILL.
 const DEATH_LIMIT: Duration = Duration::from_secs(15);

@@ -14,9 +14,9 @@ use rustix::process::Signal;
 use rustix::thread::{CapabilitySet, UnshareFlags};
 
 use super::{SELF, machine};
+use crate::machine::{cgroup, netns};
+use crate::network::plan::{self, Nic};
 use crate::options::LabOptions;
-use crate::plan::{self, Nic};
-use crate::{cgroup, netns};
 
 /// Sent by the maker to the keeper when the network namespace exists.
 pub(super) const NAMESPACES_MADE: &str = "namespaces";

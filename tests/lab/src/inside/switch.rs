@@ -10,8 +10,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Result, bail};
 
-use crate::netns;
-use crate::plan::{self, Endpoint, Nic};
+use crate::machine::netns;
+use crate::network::plan::{self, Endpoint, Nic};
 use crate::protocol::CableFault;
 
 /// The namespaces of a lab's network, and its active faults.

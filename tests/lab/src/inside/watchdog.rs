@@ -17,7 +17,7 @@ use rustix::mount::MountFlags;
 
 use super::keeper::KeeperState;
 use super::power::Power;
-use crate::plan;
+use crate::network::plan;
 
 const TIMEOUT_S: u64 = 5;
 /// The FIFO in the folder of the host.

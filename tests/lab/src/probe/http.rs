@@ -17,8 +17,8 @@ use rustix::io::Errno;
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType};
 
 use crate::handle::Lab;
-use crate::netns;
-use crate::plan::Endpoint;
+use crate::machine::netns;
+use crate::network::plan::Endpoint;
 
 /// Time from one request to the next.
 const ASK_EVERY: Duration = Duration::from_millis(10);

@@ -4,7 +4,7 @@
 
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::{Endpoint, Lab, LabOptions, wait_for};
-use shared::status::{Alarm, AlarmKind};
+use model::status::{Alarm, AlarmKind};
 
 use crate::support::SOON;
 

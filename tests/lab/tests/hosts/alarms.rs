@@ -4,7 +4,7 @@
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{Endpoint, wait_for};
-use shared::status::{Alarm, AlarmKind};
+use model::status::{Alarm, AlarmKind};
 
 use crate::admission::{START_PACEMAKER, repair};
 use crate::support::SOON;

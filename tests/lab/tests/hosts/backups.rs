@@ -11,7 +11,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use lab::cluster::{Cluster, ClusterOptions, built_programs};
 use lab::database::{DatabaseCluster, POSTGRESQL, numbers, query};
 use lab::{Endpoint, LabOptions, wait_for};
-use shared::status::{BackupStatus, CopyRole};
+use model::status::{BackupStatus, CopyRole};
 
 pub(crate) const DATA: &str = POSTGRESQL.folder;
 pub(crate) const FOLDER: &str = "/srv/backup";

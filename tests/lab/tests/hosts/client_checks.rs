@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{Endpoint, wait_for};
-use shared::status::{ClientCheckState, ClientCheckStatus, Reaction, ServiceEvidence};
+use model::status::{ClientCheckState, ClientCheckStatus, Reaction, ServiceEvidence};
 
 use crate::support::SOON;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::{Endpoint, host_name, wait_for};
-use shared::text::ServiceState;
+use model::rhel6_text::ServiceState;
 
 const SOON: Duration = Duration::from_secs(120);
 

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::database::{DatabaseCluster, Dialect, MARIADB, POSTGRESQL, numbers, query};
 use lab::{Endpoint, wait_for};
-use shared::status::CopyRole;
+use model::status::CopyRole;
 
 use crate::backups::{DATA, FOLDER, boot_with_folder, ccs, client, refused, wait_problem};
 use crate::redis::REDIS;

@@ -8,8 +8,8 @@ use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, web_service};
 use lab::{Endpoint, host_name, wait_for};
+use model::rhel6_text::ServiceState;
 use serde_json::Value;
-use shared::text::ServiceState;
 
 const SOON: Duration = Duration::from_secs(60);
 const CONF: &str = "/etc/cluster/cluster.conf";

@@ -13,7 +13,7 @@ use lab::archives::ARCHIVES;
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::database::{DatabaseCluster, Dialect, MARIADB, POSTGRESQL, Writer, numbers, query};
 use lab::{Endpoint, HttpPoller, LabOptions, wait_for};
-use shared::status::CopyRole;
+use model::status::CopyRole;
 
 use crate::advice::commands_of;
 use crate::backups::{ccs, client, time, trust_by_ssh, wait_backup, wait_problem};

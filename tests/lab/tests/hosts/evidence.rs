@@ -5,10 +5,10 @@
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::database::{DatabaseCluster, POSTGRESQL};
 use lab::{BmcMode, Endpoint, wait_for};
+use model::ids::Time;
+use model::rhel6_text::ServiceState;
+use model::status::ServiceStatus;
 use serde_json::Value;
-use shared::ids::Time;
-use shared::status::ServiceStatus;
-use shared::text::ServiceState;
 
 use crate::advice::{SOON, no_problem, sh, shows};
 

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{Endpoint, epoch_s, host_name, wait_for};
-use shared::ids::RequestId;
-use shared::socket::SocketRequest;
-use shared::status::{Command, Request};
+use model::control_socket::SocketRequest;
+use model::ids::RequestId;
+use model::status::{Command, Request};
 
 use crate::token::LOAD;
 

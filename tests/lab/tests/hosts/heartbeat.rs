@@ -30,7 +30,8 @@ impl Pair {
         let mut options = LabOptions::hosts(2)
             .file("/etc/systemd/system/second-network.service", unit, 0o644)
             .enable("second-network.service");
-        let old = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/tests/fixtures/heartbeat").join(article);
+        let old =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/model/tests/fixtures/heartbeat").join(article);
         for file in ["ha.cf", "haresources", "authkeys"] {
             options = options.file(format!("/root/ha.d/{file}"), fs::read_to_string(old.join(file)).unwrap(), 0o600);
         }

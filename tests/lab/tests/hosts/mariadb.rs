@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::database::{DatabaseCluster, MARIADB, query};
 use lab::{BackgroundCommand, Endpoint, wait_for};
-use shared::status::CopyRole;
+use model::status::CopyRole;
 
 const WAITING: &str = "select count(*) from information_schema.processlist where state like 'Waiting for semi-sync%';";
 const COPYING: &str = "copying the data";

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{Answer, Endpoint, HttpPoller, epoch_s, longest_gap, longest_wait};
-use shared::text::ServiceState;
+use model::rhel6_text::ServiceState;
 
 const FORMING: Duration = Duration::from_secs(120);
 /// A browser-like timeout: a SYN that is lost while the address moves is retransmitted after a second.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lab::Endpoint;
 use lab::cluster::{Cluster, ClusterOptions};
-use shared::text::ServiceState;
+use model::rhel6_text::ServiceState;
 
 const SOON: Duration = Duration::from_secs(120);
 

@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS, web_service};
 use lab::{BMC_PASSWORD, CableFault, Endpoint, Nic, wait_for};
-use shared::socket::SocketRequest;
-use shared::text::ServiceState;
+use model::control_socket::SocketRequest;
+use model::rhel6_text::ServiceState;
 
 const SOON: Duration = Duration::from_secs(120);
 

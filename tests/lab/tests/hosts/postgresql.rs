@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use lab::cluster::Cluster;
 use lab::database::{DatabaseCluster, POSTGRESQL, Writer, query};
 use lab::{Endpoint, LabOptions, wait_for};
-use shared::status::{CopyRole, DatabaseStatus, Protection};
+use model::status::{CopyRole, DatabaseStatus, Protection};
 
 const DATA: &str = "/var/lib/postgresql/*/main";
 

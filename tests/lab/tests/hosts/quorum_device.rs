@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::{Endpoint, wait_for};
-use shared::socket::{PutConfResult, Reply, SocketRequest};
+use model::control_socket::{PutConfResult, Reply, SocketRequest};
 
 use crate::advice::{cause, follow};
 

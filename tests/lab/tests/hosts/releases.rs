@@ -146,7 +146,7 @@ fn upgrade(commit: &str, mut options: ClusterOptions) -> Result<()> {
 }
 
 fn relocate(cluster: &Cluster, client: &HttpPoller, to: usize) -> Result<()> {
-    if cluster.wait_state(2, "web", shared::text::ServiceState::Started, SOON)?.is_none_or(|on| on.0 != page(to)) {
+    if cluster.wait_state(2, "web", model::rhel6_text::ServiceState::Started, SOON)?.is_none_or(|on| on.0 != page(to)) {
         cluster.lab.sh_ok(Endpoint::Host(2), &format!("clusvcadm -r web -m node{to}"))?;
     }
     client.wait_page(SystemTime::now(), SOON, |served| served == page(to)).map(drop)

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use lab::Endpoint;
 use lab::cluster::{Cluster, ClusterOptions, RELOAD, SERVICE_ADDRESS};
-use shared::text::ServiceState;
+use model::rhel6_text::ServiceState;
 
 const SOON: Duration = Duration::from_secs(120);
 

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, SERVICE_ADDRESS};
 use lab::{Endpoint, HolderWatch, HttpPoller, wait_for};
-use shared::text::ServiceState;
+use model::rhel6_text::ServiceState;
 
 use crate::advice::{follow, sh, shows};
 

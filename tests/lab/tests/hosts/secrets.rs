@@ -9,7 +9,7 @@ use std::time::Duration;
 use lab::canary::{LeakLocation, ProcessWatch, files_with};
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::{BMC_PASSWORD, Endpoint, wait_for};
-use shared::text::ServiceState;
+use model::rhel6_text::ServiceState;
 
 const SOON: Duration = Duration::from_secs(120);
 /// Given to a resource agent.

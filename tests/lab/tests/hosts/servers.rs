@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, web_service};
 use lab::{Endpoint, wait_for};
-use shared::text::ServiceState;
+use model::rhel6_text::ServiceState;
 
 const SOON: Duration = Duration::from_secs(90);
 const MARIA: &str = "10.77.0.111";

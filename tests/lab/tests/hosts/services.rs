@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{CableFault, Endpoint, Nic};
-use shared::socket::{PutConfResult, Reply, SocketRequest};
-use shared::text::ServiceState;
+use model::control_socket::{PutConfResult, Reply, SocketRequest};
+use model::rhel6_text::ServiceState;
 
 const FORMING: Duration = Duration::from_secs(120);
 const FAILOVER: Duration = Duration::from_secs(120);

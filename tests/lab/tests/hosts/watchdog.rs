@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
 use lab::{Endpoint, Nic, host_name, wait_for};
-use shared::status::FenceVerdict;
+use model::status::FenceVerdict;
 
 const SOON: Duration = Duration::from_secs(60);
 /// Longer than a lease and two timeouts with the lab's token.

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{BmcMode, CableFault, HolderWatch, Nic, wait_for};
-use shared::status::{FenceVerdict, FencingStep, NodeStatus};
-use shared::text::ServiceState;
+use model::rhel6_text::ServiceState;
+use model::status::{FenceVerdict, FencingStep, NodeStatus};
 
 const SOON: Duration = Duration::from_secs(120);
 

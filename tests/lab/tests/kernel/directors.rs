@@ -21,7 +21,7 @@ const NETWORKS: &str = "[Service]\nType=oneshot\nExecStart=/bin/sh -c 'n=$(hostn
     sysctl -w net.ipv4.ip_forward=1'\n[Install]\nWantedBy=multi-user.target\n";
 
 fn old_files() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/tests/fixtures/heartbeat/directors")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/model/tests/fixtures/heartbeat/directors")
 }
 
 /// Runs `ccs` on the administrator's machine, which is not emulated.

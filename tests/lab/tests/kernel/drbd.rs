@@ -5,7 +5,7 @@ use std::fs;
 
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::{BackgroundCommand, CableFault, Endpoint, Nic, wait_for};
-use shared::text::ServiceState;
+use model::rhel6_text::ServiceState;
 
 use crate::{LISTENER, NODE1, NODE2, SOON, boot, ccs, pair, power_cuts, sh, try_ccs};
 

@@ -24,7 +24,8 @@ mod watchdog;
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::{CommandOutput, Endpoint, LabOptions, host_name, iscsi, wait_for};
+use lab::network::iscsi;
+use lab::{CommandOutput, Endpoint, LabOptions, host_name, wait_for};
 
 const NODE1: Endpoint = Endpoint::Host(1);
 const NODE2: Endpoint = Endpoint::Host(2);

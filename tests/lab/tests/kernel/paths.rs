@@ -1,7 +1,7 @@
 //! One host and its paths to disks: a disk in use, a second iSCSI portal, LVM's devices file, and the loss of all paths.
 
 use lab::cluster::{Cluster, ClusterOptions};
-use lab::iscsi::{self, PORTAL, TARGET, USER};
+use lab::network::iscsi::{self, PORTAL, TARGET, USER};
 use lab::{Endpoint, LabOptions};
 
 use crate::{SOON, ccs, pair, sh, try_ccs, wait_sh};

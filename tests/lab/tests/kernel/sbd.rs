@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use lab::cluster::{Cluster, ClusterOptions, Fencing};
 use lab::{Endpoint, Nic, wait_for};
-use shared::status::FenceVerdict;
+use model::status::FenceVerdict;
 
 use crate::{Journals, SOON, boot, ccs, pair, power_cuts, sh, try_ccs};
 

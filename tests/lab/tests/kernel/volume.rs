@@ -1,7 +1,7 @@
 //! A shared disk by iSCSI: a volume for one node at a time, which moves with its service and grows.
 
 use lab::cluster::web_service;
-use lab::iscsi::{self, PORTAL, TARGET, USER};
+use lab::network::iscsi::{self, PORTAL, TARGET, USER};
 use lab::{Endpoint, Lab, wait_for};
 
 use crate::{SOON, boot, ccs, pair};

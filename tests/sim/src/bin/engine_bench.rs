@@ -7,12 +7,12 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
 use engine::law;
-use shared::ids::NodeId;
-use shared::text::ServiceState;
+use model::ids::NodeId;
+use model::rhel6_text::ServiceState;
 use sim::meter::Meter;
-use sim::params::Params;
 use sim::rng::Rng;
 use sim::sim::{Sim, Task};
+use sim::world::params::Params;
 
 /// Simulated time within which a cluster has to form, or to recover.
 const PATIENCE_MS: u64 = 600_000;

@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use engine::Event;
 use engine::database::{Job, JobId, SavedRoster};
-use shared::conf::database::ReplicationMode;
-use shared::ids::NodeId;
+use model::conf::services::databases::ReplicationMode;
+use model::ids::NodeId;
 
-use crate::params::Range;
 use crate::sim::{Sim, Task};
+use crate::world::params::Range;
 use server::{Model, StepContext};
 pub use trouble::{DATABASE, DatabaseSpec};
 

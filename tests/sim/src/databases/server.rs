@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::database::{
     Condition, FirstData, Job, JobId, Link, Observation, Position, Repair, Role, StrayCopy, Timeline,
 };
-use shared::conf::database::ReplicationMode;
-use shared::ids::{NodeId, NodeName};
-use shared::status::CopyFigures;
+use model::conf::services::databases::ReplicationMode;
+use model::ids::{NodeId, NodeName};
+use model::status::CopyFigures;
 
 use super::{Habits, Shortcut};
 use crate::rng::Rng;
@@ -530,7 +530,7 @@ impl Model {
             stray,
             figures: Box::new(CopyFigures {
                 write_error: server.is_full.then(|| "the disk is full".to_owned()),
-                server_version: server.version.map(|it| shared::status::ServerVersion(vec![it])),
+                server_version: server.version.map(|it| model::status::ServerVersion(vec![it])),
                 locale_versions: Vec::from_iter(server.locales.clone()),
                 uses: server.locales.as_ref().map(|_| [].into()),
                 ..CopyFigures::default()

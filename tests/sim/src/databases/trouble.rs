@@ -3,19 +3,19 @@
 use std::fmt::Write as _;
 
 use engine::ReplicatedState;
-use shared::conf::model::{Conf, Service};
-use shared::feature::Feature;
-use shared::ids::{NodeId, NodeName, ServiceName, Time};
-use shared::status::{Command, CopyRole, DatabaseReason, DatabaseStatus, Protection};
-use shared::text::ServiceState;
+use model::conf::types::{Conf, Service};
+use model::feature::Feature;
+use model::ids::{NodeId, NodeName, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{Command, CopyRole, DatabaseReason, DatabaseStatus, Protection};
 
 use super::server::Server;
 use super::{Habits, Shortcut};
 use crate::conf::{DomainSpec, Spec, domain_name};
 use crate::faults::{FaultTarget, NodeFaultKind, TriggerMessage, TriggeredFault};
-use crate::params::Range;
 use crate::rng::Rng;
 use crate::sim::{Sim, Task};
+use crate::world::params::Range;
 
 /// The name of the database and of its service.
 pub const DATABASE: &str = "db";

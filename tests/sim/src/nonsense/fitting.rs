@@ -7,9 +7,9 @@ use engine::{
     AfterStop, Claim, ConfText, Decision, Hello, Incarnation, Intent, LostNode, Message, Offer, ReplicatedState,
     ReportOutcome, ServiceRecord, StateTag, ViewTag,
 };
-use shared::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, NodeName, RequestId, ServiceName};
-use shared::status::{Command, FenceConfirmationKind};
-use shared::text::ServiceState;
+use model::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, NodeName, RequestId, ServiceName};
+use model::rhel6_text::ServiceState;
+use model::status::{Command, FenceConfirmationKind};
 
 use crate::rng::Rng;
 
@@ -267,7 +267,7 @@ impl MessageAdapter<'_> {
     }
 
     /// Hellos, and a founding that names them.
-    fn founding(&mut self, at: shared::ids::Time) -> Vec<(NodeId, Message)> {
+    fn founding(&mut self, at: model::ids::Time) -> Vec<(NodeId, Message)> {
         let mut told = Vec::new();
         let mut members = BTreeMap::new();
         let flaw = self.rng.below(8);
@@ -380,7 +380,7 @@ impl MessageAdapter<'_> {
             2 => (now + 1, String::new()),
             _ => (now + 1, next(now + 1)),
         };
-        let digest = if self.rng.chance(150) { ConfDigest("0".into()) } else { shared::conf::digest(&text) };
+        let digest = if self.rng.chance(150) { ConfDigest("0".into()) } else { model::conf::digest(&text) };
         ConfText { version: ConfVersion(version), digest, text }
     }
 

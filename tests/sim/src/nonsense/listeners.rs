@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use engine::{Action, Branch, Engine, Event, Incarnation, Message, PROTOCOL, ReplicatedState, ViewTag, law};
-use shared::ids::{NodeId, Time};
-use shared::status::{Command, FenceConfirmationKind};
-use shared::text::ServiceState;
+use model::ids::{NodeId, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{Command, FenceConfirmationKind};
 
 use crate::conf::Spec;
-use crate::params::Params;
 use crate::rng::Rng;
 use crate::sim::{Daemon, EPOCH_MS, Sim, Task};
+use crate::world::params::Params;
 
 /// Seeds that covered all situations when they were chosen.
 const LIVES: [u64; 6] = [90, 19, 35, 1, 2, 289];
@@ -367,10 +367,10 @@ fn is_in(situation: Situation, state: &ReplicatedState, me: NodeId) -> bool {
             here(&|record| record.state == ServiceState::Migrating && record.migration.arriving.is_none())
         }
         Is::OlderMember => {
-            let guest = |(name, record): (&shared::ids::ServiceName, &engine::ServiceRecord)| {
+            let guest = |(name, record): (&model::ids::ServiceName, &engine::ServiceRecord)| {
                 name.as_str().starts_with("vm:") && record.state == ServiceState::Started
             };
-            !state.supports(shared::feature::Feature::Migration) && services().any(guest)
+            !state.supports(model::feature::Feature::Migration) && services().any(guest)
         }
         Is::Claims => state.members.values().any(|member| member.has_state && !member.claims.is_empty()),
         _ => false,

@@ -2,9 +2,9 @@
 //! gaps in the law are found.
 
 use engine::{AfterStop, Decision, DecisionMessage, Message, ReplicatedState, ReportOutcome, ServiceRecord};
-use shared::ids::{NodeId, ServiceName};
-use shared::status::Command;
-use shared::text::ServiceState;
+use model::ids::{NodeId, ServiceName};
+use model::rhel6_text::ServiceState;
+use model::status::Command;
 
 /// Checks the state after a message against the state before it. `Err` describes the violation.
 pub(super) fn verify(
@@ -73,8 +73,8 @@ fn check_whole(state: &ReplicatedState) -> Result<(), String> {
 /// An offered configuration must be valid, and a joiner must be a node of the cluster.
 fn check_admitted(before: &ReplicatedState, after: &ReplicatedState) -> Result<(), String> {
     if let Some(offer) = after.offer.as_ref().filter(|_| after.offer != before.offer) {
-        let readable = shared::conf::load_view(&offer.conf.text).is_some();
-        if !readable || shared::conf::digest(&offer.conf.text) != offer.conf.digest {
+        let readable = model::conf::load_view(&offer.conf.text).is_some();
+        if !readable || model::conf::digest(&offer.conf.text) != offer.conf.digest {
             return Err(format!("configuration {} is to be stored and cannot be used", offer.conf.version));
         }
     }
@@ -82,7 +82,7 @@ fn check_admitted(before: &ReplicatedState, after: &ReplicatedState) -> Result<(
     if new.peek().is_none() {
         return Ok(());
     }
-    let Some(conf) = shared::conf::load_view(&after.conf.text) else { return Ok(()) };
+    let Some(conf) = model::conf::load_view(&after.conf.text) else { return Ok(()) };
     match new.find(|node| conf.node_by_id(**node).is_none()) {
         Some(node) => Err(format!("n{node} is a member, and cluster.conf does not have it")),
         None => Ok(()),

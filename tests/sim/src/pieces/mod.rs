@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn many_changes_keep_the_syntax() {
         let xml = "<a name=\"ü\">\n<b x=\"1\" y='2'/>\n<c z=\"3\"><b x=\"4\"/></c>\n</a>\n";
-        let valid = valid_changes(xml, |text| shared::conf::Document::parse(text).0.is_well_formed());
+        let valid = valid_changes(xml, |text| model::conf::Document::parse(text).0.is_well_formed());
         assert!(valid > 400, "{valid}");
         let json = r#"{"a":[1,{"b":"ü\"","c":null}],"d":{"b":"y"},"e":[]}"#;
         let valid = valid_changes(json, |text| serde_json::from_str::<serde_json::Value>(text).is_ok());

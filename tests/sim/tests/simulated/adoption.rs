@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use shared::adoption::Adoption;
-use shared::ids::{NodeName, ResourceName, ServiceName};
+use model::adoption::Adoption;
+use model::ids::{NodeName, ResourceName, ServiceName};
 use sim::scenario::Story;
 
 #[test]

@@ -31,7 +31,7 @@ fn the_cluster_runs_with_each_number_at_its_extremes() {
 fn the_cluster_runs_with_changed_configurations() {
     let samples = samples();
     for text in &samples {
-        assert!(run(text, 0), "{:?}", shared::conf::load(text).findings);
+        assert!(run(text, 0), "{:?}", model::conf::load(text).findings);
     }
     let texts = std::env::var("ANY_CONF").ok().and_then(|count| count.parse().ok()).unwrap_or(TEXTS);
     let (pieces, mut ran) = (FragmentPool::collect(&samples, &[]), 0);

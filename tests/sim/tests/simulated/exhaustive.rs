@@ -6,11 +6,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use engine::law;
-use shared::ids::{NodeId, NodeName, ServiceName};
-use shared::status::Command;
-use sim::params::Params;
+use model::ids::{NodeId, NodeName, ServiceName};
+use model::status::Command;
 use sim::rng::Rng;
 use sim::sim::{Sim, Task};
+use sim::world::params::Params;
 use stateright::{Checker, Model, Property};
 
 /// Time limit of the search. The remaining states are left to the random runs.

@@ -1,6 +1,6 @@
 //! Group messages can be invalid because of a bug, another release or another program in the group.
-//! `fuzz/corpus/message` has a sample of every message kind. This test delivers the samples and their mutations to
-//! members; `cargo xtask fuzz` does the same for longer.
+//! `tests/fuzz/corpus/message` has a sample of every message kind. This test delivers the samples and their mutations
+//! to members; `cargo xtask fuzz` does the same for longer.
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
@@ -8,9 +8,9 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use engine::{Action, Event, ExitReason, Incarnation, MESSAGE_MAX_BYTES, Message};
-use shared::ids::{NodeId, RequestId, Time};
-use shared::socket::PutConfResult;
-use shared::status::{Command, Request};
+use model::control_socket::PutConfResult;
+use model::ids::{NodeId, RequestId, Time};
+use model::status::{Command, Request};
 use sim::nonsense::{Listener, MessageHarness, Situation, collect, deliver, kind_of, listeners, talk};
 use sim::rng::Rng;
 
@@ -24,7 +24,7 @@ fn listener(situation: Situation) -> &'static Listener {
 }
 
 fn folder() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus/message")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/corpus/message")
 }
 
 fn kept() -> Vec<Vec<u8>> {
@@ -45,7 +45,10 @@ fn corpus_has_a_readable_sample_of_every_message_kind() {
     let kept = kept();
     let kinds: Vec<String> = kept.iter().map(|bytes| kind_of(bytes)).collect();
     for kind in seen.keys() {
-        assert!(kinds.contains(kind), "no {kind} is kept in fuzz/corpus/message; run this test with UPDATE_EXPECT=1");
+        assert!(
+            kinds.contains(kind),
+            "no {kind} is kept in tests/fuzz/corpus/message; run this test with UPDATE_EXPECT=1"
+        );
     }
     for (bytes, kind) in kept.iter().zip(&kinds) {
         assert!(

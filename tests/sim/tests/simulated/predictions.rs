@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use engine::law;
 use engine::{ConfText, Event, ReplicatedState};
-use shared::ids::{NodeId, NodeName, ServiceName, Time};
-use shared::status::{Command, FactKind};
-use shared::text::ServiceState;
-use shared::why::{Assumption, NodeEligibility, Prediction};
+use model::ids::{NodeId, NodeName, ServiceName, Time};
+use model::placement::why::{Assumption, NodeEligibility, Prediction};
+use model::rhel6_text::ServiceState;
+use model::status::{Command, FactKind};
 use sim::conf::Spec;
-use sim::params::Params;
 use sim::rng::Rng;
 use sim::sim::{Sim, Task};
+use sim::world::params::Params;
 
 /// Long enough for any fencing delay in a generated configuration, and for service restarts.
 const COURSE_MS: u64 = 200_000;
@@ -98,8 +98,8 @@ fn carry_out(sim: &mut Sim, at: NodeId, assumption: &Assumption) {
         Assumption::ServiceFails { .. } => unreachable!("tested in survival.rs"),
         Assumption::Rebalance => unreachable!("tested in rules.rs"),
         Assumption::Conf { text } => {
-            let conf = shared::conf::load(text).conf.expect("a drawn configuration is valid");
-            let conf = ConfText { version: conf.version, digest: shared::conf::digest(text), text: text.clone() };
+            let conf = model::conf::load(text).conf.expect("a drawn configuration is valid");
+            let conf = ConfText { version: conf.version, digest: model::conf::digest(text), text: text.clone() };
             sim.offer(at, &conf);
         }
     }
@@ -262,9 +262,9 @@ fn running(nodes: u32, text: &str) -> Sim {
 fn prediction_accepts_new_version_with_existing_error() {
     let text = include_str!("../../../scenarios/conf/five-nodes.conf");
     let old = text.replacen("</rm>", "<service name=\"old\" domain=\"gone\"/></rm>", 1);
-    assert!(shared::conf::load(&old).has_errors());
+    assert!(model::conf::load(&old).has_errors());
     let sim = running(5, &old);
-    let version = shared::conf::load(&old).conf.expect("nodes are understood").version;
+    let version = model::conf::load(&old).conf.expect("nodes are understood").version;
     let ask = |text: &str| {
         let raised = format!("config_version=\"{}\"", version.0 + 1);
         let text = text.replacen(&format!("config_version=\"{version}\""), &raised, 1);

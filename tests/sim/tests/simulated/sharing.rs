@@ -7,14 +7,15 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use shared::agents::footprint::{FootprintItem, things};
-use shared::conf::{handover, load};
-use shared::ids::{NodeId, ResourceName, ServiceName};
-use shared::tree;
+use model::agents::footprint::{FootprintItem, things};
+use model::conf::changes::handover;
+use model::conf::load;
+use model::conf::services::start_order;
+use model::ids::{NodeId, ResourceName, ServiceName};
 use sim::conf::from_text;
-use sim::params::Params;
 use sim::rng::Rng;
 use sim::sim::{EPOCH_MS, Sim, Task};
+use sim::world::params::Params;
 
 const NODES: u32 = 3;
 /// Simulated time of one run.
@@ -117,7 +118,7 @@ impl StartedResources {
                 }
                 // The most recently started tree is last.
                 let trees = node.started.get(service).into_iter().flatten().rev();
-                let found = trees.flat_map(tree::start_order).find(|known| known.name == *resource);
+                let found = trees.flat_map(start_order::start_order).find(|known| known.name == *resource);
                 let taken: Vec<FootprintItem> =
                     found.map(things).unwrap_or_default().into_iter().filter(FootprintItem::is_for_one_node).collect();
                 let elsewhere = self.0.iter().find(|((other, _, _), held)| {

@@ -1,15 +1,16 @@
 //! Weak points: the engine's answer for known configurations, and its agreement with real failures in the simulator.
 
 use engine::{Engine, Event, law};
-use shared::ids::{NodeId, ServiceName, Time};
-use shared::status::{Command, FactKind};
-use shared::survival::{Fault, Survival, SurvivalQuery};
-use shared::text::ServiceState;
-use shared::why::Assumption;
+use model::detection::forecast;
+use model::ids::{NodeId, ServiceName, Time};
+use model::placement::why::Assumption;
+use model::rhel6_text::ServiceState;
+use model::status::{Command, FactKind};
+use model::survival::{Fault, Survival, SurvivalQuery};
 use sim::conf::Spec;
-use sim::params::Params;
 use sim::rng::Rng;
 use sim::sim::{Sim, Task};
+use sim::world::params::Params;
 
 const WEB: &str = "<service name='web'><script name='web' file='/web'/></service>";
 const ONLY_N1: &str = "<failoverdomains><failoverdomain name='east' restricted='1'><failoverdomainnode name='n1'/>\
@@ -191,7 +192,7 @@ fn pulled_plug_is_survived_with_a_watchdog_or_sbd_and_each_failure_has_its_time(
         search(&sim, &SurvivalQuery { pairs: false, conf: Some(conf) })
     };
     let methods = |survival: &Survival| -> Vec<String> {
-        let slowest = shared::forecast::slowest(&survival.forecasts).into_iter();
+        let slowest = forecast::slowest(&survival.forecasts).into_iter();
         slowest.map(|one| one.recovery.as_ref().map_or("none", |it| it.method.as_str()).to_owned()).collect()
     };
     let now = search(&sim, &SurvivalQuery::default());

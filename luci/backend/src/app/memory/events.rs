@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use crate::availability::Month;
 use crate::ids::ClusterId;
 use crate::incidents::Incident;
-use crate::repo::events::Event;
+use crate::repo::history::events::Event;
 
 /// The latest events and incidents of each cluster, because every open page needs them.
 #[derive(Debug, Default)]

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence::Text;
-use shared::survival::Survival;
+use model::ids::{NodeName, ServiceName};
+use model::sentence::Text;
+use model::survival::Survival;
 use tokio::time::Instant;
 
 use crate::ids::ClusterId;

@@ -1,26 +1,30 @@
 //! Validation of a resource before it is saved: finds its agent, checks the type's and the agent's parameters for each
 //! field, and can run the agent's `validate-all` on a node. Changes no configuration.
+//!
+//! The other files of this folder have the metadata of agents, the resource tree of a service, and load balancers.
 
+pub mod agents;
+pub mod balancers;
 pub mod tree;
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use management::wire::api::{AgentOutput, ProblemCode, ValidateAgentResponse};
-use shared::agents::kinds::Runs;
-use shared::agents::mapping::{self, MappedResource, Runner};
-use shared::agents::metadata::{AgentClass, AgentSchema};
-use shared::conf::Document;
-use shared::conf::edit::Attributes;
-use shared::conf::model::Conf;
-use shared::conf::secret::MASK;
-use shared::ids::NodeName;
-use shared::sentence;
+use model::agents::kinds::Runs;
+use model::agents::mapping::{self, MappedResource, Runner};
+use model::agents::metadata::{AgentClass, AgentSchema};
+use model::conf::Document;
+use model::conf::edit::Attributes;
+use model::conf::secrets::masking::MASK;
+use model::conf::types::Conf;
+use model::ids::NodeName;
+use model::sentence;
 
 use super::{App, AppError};
 use crate::repo::clusters::Cluster;
 
-pub use procedures::entries::{ResourceInput, nodes_of};
+pub use procedures::runner::entries::{ResourceInput, nodes_of};
 
 /// How long to wait for the agent; ricci stops it earlier.
 const ASK_DEADLINE: Duration = Duration::from_secs(45);
@@ -201,8 +205,8 @@ fn masked(mut said: AgentOutput, schema: Option<&AgentSchema>, given: &[(String,
 
 #[cfg(test)]
 mod tests {
-    use shared::agents::metadata::parse;
-    use shared::ids::ServiceName;
+    use model::agents::metadata::parse;
+    use model::ids::ServiceName;
 
     use super::*;
 
@@ -269,7 +273,7 @@ mod tests {
                     <failoverdomain name='d' restricted='1'><failoverdomainnode name='b'/></failoverdomain><failoverdomain \
                     name='e'><failoverdomainnode name='a'/></failoverdomain></failoverdomains><service name='x' domain='d'/>\
                     <service name='y' domain='e'/></rm></cluster>";
-        let conf = shared::conf::load(text).conf.unwrap();
+        let conf = model::conf::load(text).conf.unwrap();
         let asked = |services: &[&str]| {
             let services: Vec<ServiceName> = services.iter().map(|name| ServiceName::parse(name)).collect();
             nodes_of(&conf, &services).iter().map(NodeName::to_string).collect::<Vec<_>>().join(" ")

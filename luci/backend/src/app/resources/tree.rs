@@ -4,14 +4,16 @@
 use std::fmt;
 use std::str::FromStr;
 
+use model::agents::mapping;
+use model::agents::servers::guard_for;
+use model::conf::edit::{AttributeChanges, Attributes, Edit, ResourceSpec};
+use model::conf::services;
+use model::ids::ServiceName;
 use serde::{Deserialize, Serialize};
-use shared::agents::mapping;
-use shared::agents::servers::guard_for;
-use shared::conf::edit::{AttributeChanges, Attributes, Edit, ResourceSpec};
-use shared::ids::ServiceName;
 
-use crate::app::conf::CurrentConf;
-use crate::app::{AppError, client_checks};
+use crate::app::AppError;
+use crate::app::configuration::conf::CurrentConf;
+use crate::app::services::client_checks;
 
 /// Position of a resource: its index on each level, from 0. `0.1` is the second child of the first resource.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -122,7 +124,7 @@ pub fn find<'t>(tree: &'t [ResourceSpec], place: &TreePosition) -> Option<&'t Re
 /// The name of a resource: its reference, or the value of its naming attribute.
 pub fn name(spec: &ResourceSpec) -> Option<&str> {
     let own = |key: &str| spec.attributes.get(key).map(String::as_str);
-    let kind_of_check = || own("type").filter(|_| spec.kind == shared::conf::client_check::ELEMENT);
+    let kind_of_check = || own("type").filter(|_| spec.kind == services::client_checks::ELEMENT);
     spec.reference.as_deref().or_else(|| mapping::primary_value(&spec.kind, own)).or_else(kind_of_check)
 }
 
@@ -213,7 +215,7 @@ pub fn edit(
     let (mut tree, checks) = client_checks::split(&current.loaded.document, service)?;
     change(&mut tree)?;
     tree.extend(checks);
-    let before = shared::conf::edit::ServiceSpec::read(&current.loaded.document, service);
+    let before = model::conf::edit::ServiceSpec::read(&current.loaded.document, service);
     let attributes = before.map_or_else(AttributeChanges::new, |before| guard_for(&before, &tree));
     Ok(Edit::SetService { name: service.clone(), attributes, resources: Some(tree) })
 }

@@ -3,14 +3,14 @@
 //!
 //! A device that a member watches is queried only for an administrator, who has requested a check or changed it.
 
-use management::judgement::checks::{DeviceAnswer, DeviceQuery, evaluate_devices};
-use management::judgement::health::telling_line;
+use management::health::checks::{DeviceAnswer, DeviceQuery, evaluate_devices};
+use management::health::telling_line;
 use management::wire::api::{FenceTest, FenceTestAction};
-use procedures::fence_test::rung_verdict;
-use shared::agents::metadata::AgentClass;
-use shared::conf::model::{Conf, FenceInstance};
-use shared::sentence;
-use shared::status::{FenceEvidence, FenceState};
+use model::agents::metadata::AgentClass;
+use model::conf::types::{Conf, FenceInstance};
+use model::sentence;
+use model::status::{FenceEvidence, FenceState};
+use procedures::fence_tests::rung_verdict;
 
 use crate::app::{App, AppError};
 use crate::clock;

@@ -1,5 +1,5 @@
 //! Checks every cluster nightly and on request: queries all nodes and their fence devices, and evaluates the results
-//! with `management::judgement::checks`. The due time is stored, so an interrupted check is repeated. Started by `app`.
+//! with `management::health::checks`. The due time is stored, so an interrupted check is repeated. Started by `app`.
 //! Fence devices are also queried in between.
 
 pub mod devices;
@@ -8,11 +8,11 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use management::judgement::checks::{ClockOffset, Facts, NodeFacts, evaluate};
-use shared::agents::metadata::AgentClass;
-use shared::conf;
-use shared::conf::finding::Finding;
-use shared::conf::model::Conf;
+use management::health::checks::{ClockOffset, Facts, NodeFacts, evaluate};
+use model::agents::metadata::AgentClass;
+use model::conf;
+use model::conf::finding::Finding;
+use model::conf::types::Conf;
 use tokio::task::{Id, JoinSet};
 use tokio::time::sleep;
 
@@ -46,7 +46,7 @@ pub async fn run(app: App) {
         let wait = match begin(&app, &mut checker).await {
             Ok(next_at) => Duration::from_millis(u64::try_from(next_at - clock::now_ms()).unwrap_or_default()),
             Err(error) => {
-                tracing::warn!(error = shared::chain(&error), "cannot read which clusters to check");
+                tracing::warn!(error = model::chain(&error), "cannot read which clusters to check");
                 RETRY
             }
         };
@@ -92,7 +92,7 @@ async fn begin(app: &App, Checker { running, busy, idle }: &mut Checker) -> Resu
                 false => devices.check(&app, &cluster, now).await,
             };
             if let Err(error) = checked {
-                tracing::warn!(cluster = cluster.name, error = shared::chain(&error), "cannot check the cluster");
+                tracing::warn!(cluster = cluster.name, error = model::chain(&error), "cannot check the cluster");
                 sleep(RETRY).await;
             }
             devices

@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use management::judgement::health::{Problem, ProblemKind};
+use management::health::{Problem, ProblemKind};
 
 use super::record_result;
 use crate::app::{App, AppError};
 use crate::notify::{call_heartbeat, severity_of};
 use crate::repo::clusters::ClusterState;
-use crate::repo::notifications::Channel;
+use crate::repo::history::notifications::Channel;
 
 const EVERY: Duration = Duration::from_secs(60);
 
@@ -19,7 +19,7 @@ pub async fn run(app: App) {
     loop {
         tokio::time::sleep(EVERY).await;
         if let Err(error) = beat(&app).await {
-            tracing::warn!(error = shared::chain(&error), "cannot call the heartbeat URLs");
+            tracing::warn!(error = model::chain(&error), "cannot call the heartbeat URLs");
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::clock;
 use crate::ids::ChannelId;
 use crate::notify::{of_failing_channel, send};
 use crate::repo::RepoError;
-use crate::repo::notifications::{Channel, Notice, NoticeKind, Severity};
+use crate::repo::history::notifications::{Channel, Notice, NoticeKind, Severity};
 
 /// Attempts over about two hours.
 const TRIES_MAX: i64 = 9;
@@ -35,7 +35,7 @@ pub async fn run(app: App) {
             Ok(Some(due_at)) => Duration::from_millis(u64::try_from(due_at - clock::now_ms()).unwrap_or_default()),
             Ok(None) => Duration::MAX,
             Err(error) => {
-                tracing::warn!(error = shared::chain(&error), "cannot read the notifications to send");
+                tracing::warn!(error = model::chain(&error), "cannot read the notifications to send");
                 RETRY
             }
         };
@@ -59,7 +59,7 @@ async fn begin(app: &App, deliveries: &mut JoinSet<()>, busy: &mut BusyChannels)
         let (channel, app) = (notice.channel_id, app.clone());
         let delivery = deliveries.spawn(async move {
             if let Err(error) = deliver(&app, &notice).await {
-                tracing::warn!(error = shared::chain(&error), "cannot record the delivery of a notification");
+                tracing::warn!(error = model::chain(&error), "cannot record the delivery of a notification");
                 sleep(RETRY).await;
             }
         });

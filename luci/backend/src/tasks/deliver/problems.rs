@@ -4,18 +4,19 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use management::judgement::health::{Health, Problem, ProblemKind};
-use shared::ids::ServiceName;
+use management::health::{Health, Problem, ProblemKind};
+use model::ids::ServiceName;
 
-use crate::app::{App, AppError, notifications};
+use crate::app::history::notifications;
+use crate::app::{App, AppError};
 use crate::clock;
 use crate::ids::{ChannelId, ClusterId};
 use crate::incidents::{Incident, Outage, has_no_failing_checks};
 use crate::notify::{ClusterLink, severity_of};
-use crate::repo::checks::Message;
 use crate::repo::clusters::{Cluster, ClusterState};
-use crate::repo::notifications::{Channel, Severity};
-use crate::repo::problems::ReportedProblem;
+use crate::repo::health::checks::Message;
+use crate::repo::health::problems::ReportedProblem;
+use crate::repo::history::notifications::{Channel, Severity};
 
 const EVERY: Duration = Duration::from_secs(3);
 /// A restart of ricci or luci is over sooner than this.
@@ -94,7 +95,7 @@ pub async fn run(app: App) {
     loop {
         tokio::time::sleep(EVERY).await;
         if let Err(error) = reporter.pass(&app, clock::now_ms()).await {
-            tracing::warn!(error = shared::chain(&error), "cannot report the problems of the clusters");
+            tracing::warn!(error = model::chain(&error), "cannot report the problems of the clusters");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use backend::app::clusters::NodeEntry;
+use backend::app::clusters::lifecycle::NodeEntry;
 use backend::app::memory::tasks::PairSecret;
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
@@ -10,13 +10,13 @@ use backend::repo::nodes::Node;
 use backend::repo::requests::{RequestState, StoredRequest};
 use backend::watcher::Snapshot;
 use management::wire::api::NodeReport;
+use model::status::{Command, NodeStatus};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::status::{Command, NodeStatus};
 
 use crate::http::api::problem::ApiError;
 use crate::http::api::route::{ApiResult, made};
-use crate::http::pages::snapshot;
+use crate::http::layout::page::snapshot;
 
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Node")]

@@ -1,15 +1,15 @@
 //! The sources and the preview of an import in the API.
 
-use backend::app::clusters::NodeEntry;
-use backend::app::import::{Files, Format, ImportHost};
+use backend::app::clusters::import::{Files, Format, ImportHost};
+use backend::app::clusters::lifecycle::NodeEntry;
 use backend::app::memory::tasks::PairSecret;
 use backend::app::{App, AppError, Principal};
 use imports::{Import, ImportedGroup, Report};
+use model::conf::{Document, Edit};
+use model::ids::NodeName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use shared::conf::{Document, Edit};
-use shared::ids::NodeName;
 
 use super::clusters::NewNodeBody;
 

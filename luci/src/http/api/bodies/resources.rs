@@ -2,17 +2,18 @@
 
 use backend::app::{App, AppError};
 use backend::repo::clusters::Cluster;
-use backend::repo::versions::StoredConf;
+use backend::repo::configuration::versions::StoredConf;
 use management::formats::secret_marks::{MASK, holds_secret};
-use shared::conf::edit::Attributes;
-use shared::conf::{LoadedConf, sealed};
+use model::conf::LoadedConf;
+use model::conf::edit::Attributes;
+use model::conf::secrets::sealed;
 
 /// The latest version, without any draft.
 pub(in crate::http::api) async fn newest(app: &App, cluster: &Cluster) -> Result<(StoredConf, LoadedConf), AppError> {
     let stored = app.repo.newest_conf(cluster.id).await?;
     let stored =
         stored.ok_or_else(|| AppError::Unreachable("the configuration of this cluster is not available yet".into()))?;
-    let loaded = shared::conf::load(&stored.text);
+    let loaded = model::conf::load(&stored.text);
     Ok((stored, loaded))
 }
 

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use backend::app::conf::ChangeOutcome;
+use backend::app::configuration::conf::ChangeOutcome;
 use backend::repo::clusters::Cluster;
 use schemars::JsonSchema;
 use serde::Serialize;

@@ -2,18 +2,18 @@
 
 use backend::app::resources::{ResourceInput, tree};
 use backend::app::{App, AppError, FieldError};
-use shared::agents::mapping;
-use shared::agents::servers::guard_for;
-use shared::conf::edit::{DomainSpec, Edit, ResourceSpec, ServiceSpec};
-use shared::sentence;
+use model::agents::mapping;
+use model::agents::servers::guard_for;
+use model::conf::edit::{DomainSpec, Edit, ResourceSpec, ServiceSpec};
+use model::sentence;
 use views::resources::fields::ISOLATION;
 use views::services::builder::NEW_DOMAIN;
 
 use super::outline::{Outline, Row};
-use crate::http::conf::WorkingConf;
-use crate::http::forms::Fields;
-use crate::http::parts::domains::sent_domain;
-use crate::http::parts::resources::{check_script, script_of};
+use crate::http::configuration::conf::WorkingConf;
+use crate::http::layout::forms::Fields;
+use crate::http::placement::domain_fields::sent_domain;
+use crate::http::resources::choice::{check_script, script_of};
 
 /// The edits that add a new domain, the new shared resources and the service. Reports the errors of all rows at once.
 pub(in crate::http::services) async fn edits(

@@ -2,15 +2,15 @@
 //! their IDs, the fields of each begin with its ID, and a button sends one `step`.
 
 use backend::app::AppError;
-use shared::agents::kinds::Compose;
-use shared::agents::mapping;
-use shared::conf::edit::{Attributes, ResourceSpec};
-use shared::sentence;
-use shared::tree::{is_forbidden_child, start_rank};
+use model::agents::kinds::Compose;
+use model::agents::mapping;
+use model::conf::edit::{Attributes, ResourceSpec};
+use model::conf::services::start_order::{is_forbidden_child, start_rank};
+use model::sentence;
 
-use crate::http::conf::{WorkingConf, new_attributes};
-use crate::http::forms::Fields;
-use crate::http::parts::resources::reference;
+use crate::http::configuration::conf::{WorkingConf, new_attributes};
+use crate::http::layout::forms::Fields;
+use crate::http::resources::choice::reference;
 use crate::http::resources::form::{check_kind, chosen_agent};
 
 const ROWS_MAX: usize = 50;

@@ -1,19 +1,19 @@
 //! Fills the page of a new service from its form, and from what the nodes have.
 
-use backend::app::agents::AgentChoice;
+use backend::app::resources::agents::AgentChoice;
 use backend::app::resources::{agent_of, tree};
 use backend::app::{App, AppError, Principal};
 use backend::language::plain_told;
 use futures_util::future::try_join_all;
-use shared::agents::mapping;
-use shared::agents::metadata::AgentClass;
-use shared::conf::edit::ResourceSpec;
-use shared::conf::model::Conf;
-use shared::sentence;
-use shared::sentence::Text;
-use views::domain_node::DomainNode;
-use views::fields::{AttributeForm, Field};
-use views::form_errors::FormErrors;
+use model::agents::mapping;
+use model::agents::metadata::AgentClass;
+use model::conf::edit::ResourceSpec;
+use model::conf::types::Conf;
+use model::sentence;
+use model::sentence::Text;
+use views::components::domain_node::DomainNode;
+use views::components::fields::{AttributeForm, Field};
+use views::components::form_errors::FormErrors;
 use views::resources::catalogue::Catalogue;
 use views::resources::fields::isolation_fields;
 use views::resources::form::resource;
@@ -25,10 +25,10 @@ use views::services::form::ServiceForm;
 use views::services::tiles::tiles;
 
 use super::outline::{Outline, Row, configured};
-use crate::http::conf::{WorkingConf, frame};
-use crate::http::error::PageError;
-use crate::http::forms::Fields;
-use crate::http::parts::resources::{choices, proposals, script_of};
+use crate::http::configuration::conf::{WorkingConf, frame};
+use crate::http::layout::error::PageError;
+use crate::http::layout::forms::Fields;
+use crate::http::resources::choice::{choices, proposals, script_of};
 
 /// So many unused shared resources have a button outside of the catalogue.
 const UNUSED_MAX: usize = 6;

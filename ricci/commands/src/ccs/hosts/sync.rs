@@ -1,16 +1,17 @@
 //! `ccs --sync`: gives every node the key, the secrets and the cluster.conf of a host or a file, whatever the node has
 //! now. The ricci of each node decides whether that is safe.
 
-use management::judgement::diagnosis::repair::{RepairNode, RepairResult};
+use management::health::diagnosis::repair::{RepairNode, RepairResult};
 use management::wire::api::{CorosyncKey, HostOperationKind, NodeReport, ProblemCode};
-use shared::conf::{Document, digest, sealed};
-use shared::ids::ConfVersion;
-use shared::status::ClusterStatus;
+use model::conf::secrets::sealed;
+use model::conf::{Document, digest};
+use model::ids::ConfVersion;
+use model::status::ClusterStatus;
 
 use super::{Hosts, each, wait_for_end};
+use crate::ccs::connection::remote::NodeConnection;
+use crate::ccs::connection::target::{complain_of, host_conf};
 use crate::ccs::fault::{CcsError, warn};
-use crate::ccs::remote::NodeConnection;
-use crate::ccs::target::{complain_of, host_conf};
 
 /// What the nodes get.
 struct SyncPayload<'a> {
@@ -143,7 +144,7 @@ fn refuse_outdated(
     let report: NodeReport = to.fetch(calls::NODE, &())?;
     let has_other_key = report.has_corosync_key && to.fetch(calls::COROSYNC_KEY, &())? != source.key;
     let other = report.conf.filter(|conf| conf.digest != digest(source.text)).map(|conf| conf.version);
-    let version = shared::conf::load_view(source.text).map(|conf| conf.version).unwrap_or_default();
+    let version = model::conf::load_view(source.text).map(|conf| conf.version).unwrap_or_default();
     let Some(why) = doubt(version, other, is_quorate, has_other_key) else { return Ok(()) };
     let (own, to) = (&own.host, &to.host);
     Err(CcsError::new(format!(

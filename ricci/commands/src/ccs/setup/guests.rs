@@ -2,12 +2,12 @@
 
 use management::setup::fencing::PowerDevice;
 use management::setup::guests::{Guest, GuestList, GuestQuery};
-use procedures::fence_test::unsaved::swapped_guest;
-use shared::agents::fence_targets::switches_guests;
-use shared::ids::NodeName;
+use model::agents::fence_targets::switches_guests;
+use model::ids::NodeName;
+use procedures::fence_tests::unsaved::swapped_guest;
 
+use crate::ccs::connection::remote::NodeConnection;
 use crate::ccs::fault::CcsError;
-use crate::ccs::remote::NodeConnection;
 
 pub(super) struct Guests<'a>(Vec<(&'a PowerDevice, GuestList)>);
 

@@ -2,33 +2,37 @@
 //! can be repeated.
 
 mod guests;
+mod input;
 mod review;
-mod wanted;
 
-use management::judgement::health::ProblemKind;
-use procedures::join::CreateCluster;
+use management::health::ProblemKind;
+use model::conf::cluster::watchdog;
+use model::conf::{Document, Edit, apply};
+use model::ids::ConfVersion;
+use procedures::clusters::join::CreateCluster;
 use procedures::{Cluster as _, check_edits};
-use shared::conf::{Document, Edit, apply};
-use shared::ids::ConfVersion;
 
+use self::input::ClusterSpec;
 use self::review::{Review, with_fencing};
-use self::wanted::ClusterSpec;
+use super::command_line::options::Options;
+use super::conf::{edit, fence_secrets};
+use super::connection::remote::{NodeConnection, ask_password, block_on};
+use super::connection::target::{Target, WriteOptions, put_to_host};
 use super::fault::{CcsError, warn};
 use super::hosts::{extract_secrets, store_secrets};
-use super::options::Options;
-use super::remote::{NodeConnection, ask_password, block_on};
-use super::run::start;
-use super::target::{Target, WriteOptions, put_to_host};
-use super::{edit, witness, wording};
-use crate::console::print;
+use super::plans::witness;
+use super::tasks::list;
+use super::tasks::run::start;
+use super::wording;
+use crate::terminal::console::print;
 
 pub(super) fn run(options: &Options) -> Result<String, CcsError> {
     if options.host.is_some() || options.file.is_some() || options.sync || options.activate || options.backup {
         return Err(CcsError::usage("--setup connects to nodes=; leave out -h, -f, -b, --sync and --activate"));
     }
-    let schema = match wanted::unlisted_agent(&options.words) {
+    let schema = match input::unlisted_agent(&options.words) {
         Some((node, agent)) => {
-            NodeConnection::of(options, &node).ok().and_then(|host| super::fence_secrets::schema(Some(&host), &agent))
+            NodeConnection::of(options, &node).ok().and_then(|host| fence_secrets::schema(Some(&host), &agent))
         }
         None => None,
     };
@@ -105,7 +109,7 @@ fn summary(Review { nodes, proposal, .. }: &Review) -> Result<String, CcsError> 
             proposal.map_or("agent= or watchdog=1".to_owned(), |row| format!("{} ({})", row.options, row.title))
         ));
     } else if conf.nodes.iter().any(|node| node.watchdog_method().is_none() && node.methods.len() == 1) {
-        let witness = if shared::conf::watchdog::allows_two_quorums(&conf) { " witness=HOST" } else { "" };
+        let witness = if watchdog::allows_two_quorums(&conf) { " witness=HOST" } else { "" };
         let has_guests = conf.nodes.iter().any(|node| !node.hypervisors().is_empty());
         let failure = if has_guests { "the host of a guest fails" } else { "the device fails with its node" };
         missing.push(format!("A second fence method, in case {failure}. Repeat this command with watchdog=1{witness}"));
@@ -132,8 +136,8 @@ fn summary(Review { nodes, proposal, .. }: &Review) -> Result<String, CcsError> 
 }
 
 /// The commands that test the fencing of these nodes. No node can test its own.
-fn fence_tests(ccs: &str, view: &procedures::View, nodes: &[shared::ids::NodeName]) -> String {
-    let own = super::tasks::own_node(view).filter(|own| nodes.contains(own));
+fn fence_tests(ccs: &str, view: &procedures::View, nodes: &[model::ids::NodeName]) -> String {
+    let own = list::own_node(view).filter(|own| nodes.contains(own));
     let others =
         Some(wording::list(nodes.iter().filter(|node| Some(*node) != own.as_ref()))).filter(|it| !it.is_empty());
     let here = others.map(|others| format!("{ccs} --runfencetest {others} powercycle")).unwrap_or_default();

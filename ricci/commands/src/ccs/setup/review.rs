@@ -3,21 +3,23 @@
 use management::setup::platforms::{self, PlatformRow};
 use management::setup::{fencing, witness};
 use management::wire::api::NodeReport;
-use procedures::join::CreateCluster;
+use model::conf::changes::declared;
+use model::conf::cluster::watchdog;
+use model::conf::edit::{Attributes, apply_all};
+use model::conf::types::{Conf, Node};
+use model::conf::{Document, Edit, Severity, new_document};
+use model::ids::NodeName;
+use procedures::clusters::join::CreateCluster;
 use procedures::{Failure, check_edits};
-use shared::conf::edit::{Attributes, apply_all};
-use shared::conf::model::{Conf, Node};
-use shared::conf::{Document, Edit, Severity, declared, new_document, watchdog};
-use shared::ids::NodeName;
 
 use super::guests::Guests;
-use super::wanted::ClusterSpec;
-use crate::ccs::cluster::Nodes;
-use crate::ccs::declared::keep_references;
+use super::input::ClusterSpec;
+use crate::ccs::command_line::options::Options;
+use crate::ccs::conf::declared::keep_references;
+use crate::ccs::connection::cluster::Nodes;
+use crate::ccs::connection::remote::{NodeConnection, block_on};
+use crate::ccs::connection::target::{Target, host_conf};
 use crate::ccs::fault::CcsError;
-use crate::ccs::options::Options;
-use crate::ccs::remote::{NodeConnection, block_on};
-use crate::ccs::target::{Target, host_conf};
 use crate::ccs::wording;
 
 pub(super) struct Review {

@@ -7,22 +7,23 @@ pub mod peers;
 use std::path::{Path, PathBuf};
 
 use management::formats::period::{Clock, Period};
-use management::judgement::diagnosis::diagnose;
-use management::judgement::diagnosis::facts::ConfFile;
+use management::health::diagnosis::diagnose;
+use management::health::diagnosis::facts::ConfFile;
 use management::wire::bundle::{Bundle, BundleFile, BundlePart, LENGTH_US};
 
 use super::diagnosis::peers::addresses_of;
 use super::diagnosis::{NodePaths, gather, within};
-use crate::console::{complain, print};
-use crate::logs::LocalConf;
-use crate::{VERSION, clock};
+use crate::VERSION;
+use crate::cluster::logs::LocalConf;
+use crate::terminal::clock;
+use crate::terminal::console::{complain, print};
 
 const EXIT_INCOMPLETE: u8 = 1;
 const EXIT_FAILED: u8 = 255;
 
 /// The options of `--bundle`.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct BundleOptions {
+pub(crate) struct BundleOptions {
     /// A file, or a folder for a file with the usual name.
     pub target: Option<String>,
     pub since: String,
@@ -62,7 +63,8 @@ fn write(order: &BundleOptions) -> Result<(PathBuf, Vec<String>), String> {
     let path = if target.is_dir() { target.join(bundle.file_name()) } else { target.to_owned() };
     let archive = bundle.archive().map_err(|error| format!("cannot create the archive: {error}"))?;
     // A bare file name has no folder that could be synchronised.
-    node::files::write_atomic(&Path::new(".").join(&path), &archive, 0o600).map_err(|error| shared::chain(&error))?;
+    node::atomic_files::write_atomic(&Path::new(".").join(&path), &archive, 0o600)
+        .map_err(|error| model::chain(&error))?;
     Ok((path, bundle.missing()))
 }
 

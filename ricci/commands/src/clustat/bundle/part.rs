@@ -9,13 +9,13 @@ use management::formats::masking::Mask;
 use management::formats::period::{Period, time_text};
 use management::wire::bundle::{BundleFile, BundlePart};
 use management::wire::logs::{LINES_MAX, LogQuery, Selection};
+use model::control_socket::{Reply, SocketRequest};
+use model::status::{Fact, StreamItem};
 use node::corosync::{Value, query};
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{Fact, StreamItem};
 
-use crate::client::Client;
 use crate::clustat::diagnosis::{LIMIT, NodePaths, examine, within};
-use crate::logs::{self, LocalConf};
+use crate::cluster::client::Client;
+use crate::cluster::logs::{self, LocalConf};
 
 /// For each of two reads. ricci responds within 40 s.
 const JOURNAL_LIMIT: Duration = Duration::from_secs(15);
@@ -25,7 +25,7 @@ type SourceResult = Result<String, String>;
 /// Works whether or not corosync and rgmanager run.
 pub async fn collect(places: &NodePaths, period: Period) -> BundlePart {
     let conf = places.conf.clone();
-    let local = match limited(move || LocalConf::read(&conf).map_err(|error| shared::chain(&error))).await {
+    let local = match limited(move || LocalConf::read(&conf).map_err(|error| model::chain(&error))).await {
         Ok(local) => local,
         Err(why) => {
             return BundlePart::failed(format!("nothing was collected, because secrets cannot be masked: {why}"));
@@ -55,7 +55,7 @@ pub async fn collect(places: &NodePaths, period: Period) -> BundlePart {
     add(&mut part, "corosync-runtime.txt", runtime, mask);
     match log {
         Ok(log) => part.log = log,
-        Err(error) => part.missing.push(format!("journal: {}", shared::chain(&error))),
+        Err(error) => part.missing.push(format!("journal: {}", model::chain(&error))),
     }
     add_older_lines(&mut part, period, mask).await;
     part

@@ -12,7 +12,7 @@ use reqwest::StatusCode;
 
 use super::part::collect;
 use crate::clustat::diagnosis::NodePaths;
-use crate::peer_client::{PeerClient, body};
+use crate::cluster::peer_client::{PeerClient, body};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(40);
 

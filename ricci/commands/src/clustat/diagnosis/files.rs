@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use management::judgement::diagnosis::facts::{ConfFile, KeyFile, Outline, OutlineNode};
-use node::corosync_conf::is_fatal;
+use management::health::diagnosis::facts::{ConfFile, KeyFile, Outline, OutlineNode};
+use model::conf::cluster::corosync::MADE;
+use model::conf::secrets::sealed;
+use model::conf::types::Conf;
+use model::conf::{Severity, load};
+use model::ids::NodeName;
+use node::corosync::conf::is_fatal;
 use node::secrets::Secrets;
-use shared::conf::corosync::MADE;
-use shared::conf::model::Conf;
-use shared::conf::{Severity, load, sealed};
-use shared::ids::NodeName;
 
 use super::NodePaths;
-use crate::conf_file::{self, ConfFileError};
+use crate::cluster::conf_file::{self, ConfFileError};
 
 /// corosync writes it when it starts.
 pub(super) const PID_FILE: &str = "/run/corosync.pid";
@@ -44,7 +45,7 @@ pub(super) fn read(places: &NodePaths) -> Files {
     let text = match conf_file::read(&places.conf) {
         Ok(text) => text,
         Err(ConfFileError::Unreadable { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => return files,
-        Err(error) => return Files { state: ConfFile::Broken { problem: shared::chain(&error) }, ..files },
+        Err(error) => return Files { state: ConfFile::Broken { problem: model::chain(&error) }, ..files },
     };
     let loaded = load(&text);
     let mut errors = loaded.findings.iter().filter(|finding| finding.severity == Severity::Error);

@@ -1,8 +1,8 @@
-//! Gathers the facts for `management::judgement::diagnosis`, for `clustat --diagnose` and for ricci. Needs neither rgmanager nor
-//! corosync. Changes nothing, and every source has a time limit.
+//! Gathers the facts for `management::health::diagnosis`, for `clustat --diagnose` and for ricci. Needs neither
+//! rgmanager nor corosync. Changes nothing, and every source has a time limit.
 
 mod files;
-mod lacks;
+mod missing_programs;
 mod names;
 pub mod peers;
 mod ring;
@@ -12,20 +12,23 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use management::judgement::diagnosis::facts::{ConfFile, Facts, KeyFile, NodeFacts};
+use management::health::diagnosis::facts::{ConfFile, Facts, KeyFile, NodeFacts};
 use management::wire::api::PORT;
-use shared::conf::model::Conf;
-use shared::ids::{NodeName, ServiceName};
-use shared::socket::{Reply, SocketRequest};
-use shared::status::ClusterStatus;
-use shared::text::ServiceState;
-use shared::why::Explanation;
+use model::conf::types::Conf;
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::{NodeName, ServiceName};
+use model::placement::why::Explanation;
+use model::rhel6_text::ServiceState;
+use model::status::ClusterStatus;
+use node::fencing::silent_devices;
+use rgmanager::readiness::hazards;
 
 pub use self::files::{corosync_nodes, key_state};
-use crate::client::{AskError, Client, socket_path};
+use crate::cluster::client::{AskError, Client, socket_path};
+use crate::cluster::{conf_file, root_ticket};
 
 /// Time limit of each source. They are queried in parallel.
-pub(super) const LIMIT: Duration = Duration::from_secs(3);
+pub(crate) const LIMIT: Duration = Duration::from_secs(3);
 
 /// Maximum number of services that rgmanager has to explain.
 const EXPLAINED_MAX: usize = 50;
@@ -57,11 +60,11 @@ impl NodePaths {
 impl Default for NodePaths {
     fn default() -> Self {
         Self {
-            conf: crate::conf_file::default_path(),
+            conf: conf_file::default_path(),
             corosync_dir: "/etc/corosync".into(),
             socket: socket_path(),
             state_dir: "/var/lib/cluster".into(),
-            run_dir: crate::root_ticket::run_dir(),
+            run_dir: root_ticket::run_dir(),
             systemd: std::path::Path::new("/run/systemd/system").is_dir(),
             port: PORT,
         }
@@ -112,8 +115,8 @@ pub(super) async fn examine(places: &NodePaths) -> (NodeFacts, Option<Conf>) {
         ring,
         rgmanager_hangs: matches!(status, None | Some(Err(AskError::Late { .. }))),
         status: status.and_then(Result::ok).flatten(),
-        refusal: node::refusal::read(&places.socket),
-        silent_devices: node::silent_devices::read(&places.socket),
+        refusal: node::start_refusal::read(&places.socket),
+        silent_devices: silent_devices::read(&places.socket),
         ..NodeFacts::default()
     };
     let name = facts.name();
@@ -121,10 +124,10 @@ pub(super) async fn examine(places: &NodePaths) -> (NodeFacts, Option<Conf>) {
         files.conf.as_ref().and_then(|conf| Some((conf, conf.node(&name)?))).filter(|_| places.systemd)
     {
         facts.certificate =
-            within(|| std::fs::read_to_string(CERTIFICATE).ok()).await.flatten().map(|it| shared::conf::digest(&it).0);
+            within(|| std::fs::read_to_string(CERTIFICATE).ok()).await.flatten().map(|it| model::conf::digest(&it).0);
         let address = facts.addresses.iter().find(|it| it.node == name).and_then(|it| it.known.clone());
         let (hazards, lacks) =
-            tokio::join!(Box::pin(rgmanager::hazards::gather(conf, node, address)), Box::pin(lacks::find(conf, node)));
+            tokio::join!(Box::pin(hazards::gather(conf, node, address)), Box::pin(missing_programs::find(conf, node)));
         let NodeFacts { lacks: at_boot, interface, starts_at_boot, lose_large_packets, .. } = hazards;
         facts = NodeFacts { lacks: [at_boot, lacks].concat(), interface, starts_at_boot, lose_large_packets, ..facts };
         if conf.qdevice.is_some() && facts.ring.as_ref().is_some_and(|ring| !ring.device_votes) {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr, ToSocketAddrs as _, UdpSocket};
 
-use management::judgement::diagnosis::facts::NodeAddress;
-use shared::ids::NodeName;
+use management::health::diagnosis::facts::NodeAddress;
+use model::ids::NodeName;
 
 /// Any port works: nothing is sent.
 const PORT: u16 = 5405;

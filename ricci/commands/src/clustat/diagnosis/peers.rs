@@ -4,14 +4,15 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use management::judgement::diagnosis::facts::{NodeAddress, NodeFacts, Peer, PeerAnswer, PeerQuestion};
+use management::health::diagnosis::facts::{NodeAddress, NodeFacts, Peer, PeerAnswer, PeerQuestion};
 use management::wire::api::path;
+use model::ids::NodeName;
+use node::fencing::machines;
 use node::fingerprint::Fingerprint;
-use shared::ids::NodeName;
 use tokio::time::timeout;
 
 use super::{LIMIT, NodePaths};
-use crate::peer_client::{PeerClient, admit, body};
+use crate::cluster::peer_client::{PeerClient, admit, body};
 
 /// The other node gathers its facts in several rounds.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
@@ -59,7 +60,7 @@ pub(super) async fn ask_all(places: &NodePaths, local: &NodeFacts) -> Vec<(NodeN
 }
 
 /// Where the ricci of a node may listen.
-pub(in crate::clustat) fn addresses_of(node: &NodeAddress, port: u16) -> Vec<SocketAddr> {
+pub(crate) fn addresses_of(node: &NodeAddress, port: u16) -> Vec<SocketAddr> {
     let resolved = node.resolved.iter().filter(|_| !node.is_only_loopback());
     let known = resolved.chain(&node.known).filter_map(|address| address.parse::<IpAddr>().ok());
     let mut addresses: Vec<SocketAddr> = known.map(|address| SocketAddr::new(address, port)).collect();
@@ -78,7 +79,7 @@ async fn ask_any(addresses: Vec<SocketAddr>, key: Option<Vec<u8>>, run_dir: Path
         }
     }
     let addresses = addresses.iter().map(SocketAddr::ip).collect();
-    if is_reached || node::machines::up(addresses).await.is_empty() { Peer::Silent } else { Peer::Filtered }
+    if is_reached || machines::up(addresses).await.is_empty() { Peer::Silent } else { Peer::Filtered }
 }
 
 async fn ask(address: SocketAddr, key: Option<&[u8]>, run_dir: &Path) -> Option<Peer> {

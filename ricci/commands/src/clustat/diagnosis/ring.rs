@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use management::judgement::diagnosis::facts::{OutlineNode, Ring};
+use management::health::diagnosis::facts::{OutlineNode, Ring};
+use model::conf::cluster::corosync::DIGEST_KEY;
+use model::ids::NodeName;
 use node::corosync::RuntimeConf;
 use node::corosync::query::{self, NodeLinks};
-use shared::conf::corosync::DIGEST_KEY;
-use shared::ids::NodeName;
 
 use super::LIMIT;
 use super::files::PID_FILE;

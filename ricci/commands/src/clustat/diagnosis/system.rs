@@ -3,8 +3,8 @@
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use management::judgement::diagnosis::facts::{Firewall, OtherManager, Unit, Units, UnwritableFolder};
-use rgmanager::hazards::output;
+use management::health::diagnosis::facts::{Firewall, OtherManager, Unit, Units, UnwritableFolder};
+use rgmanager::readiness::hazards::output;
 use rustix::fs::{FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
 use serde_json::Value;
@@ -26,7 +26,7 @@ pub(super) async fn units(places: &NodePaths) -> Units {
 }
 
 pub(super) async fn other_manager() -> Option<OtherManager> {
-    let found = super::within(node::managers::running).await??;
+    let found = super::within(node::other_managers::running).await??;
     Some(OtherManager { name: found.name.to_owned(), unit: found.unit.to_owned() })
 }
 

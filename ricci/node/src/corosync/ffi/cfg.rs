@@ -3,7 +3,7 @@
 use std::ffi::{CString, c_char};
 use std::marker::PhantomData;
 
-use shared::ids::NodeId;
+use model::ids::NodeId;
 
 use super::stall::Guard;
 use super::{CallError, Connections, check, guard, raw, text_of};

@@ -4,7 +4,7 @@ use std::ffi::c_void;
 use std::marker::PhantomData;
 use std::os::fd::{BorrowedFd, RawFd};
 
-use shared::ids::NodeId;
+use model::ids::NodeId;
 
 use super::stall::Guard;
 use super::{CallError, Connections, Queue, borrow_fd, check, copied, enqueue, raw};

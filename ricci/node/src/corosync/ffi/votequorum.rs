@@ -7,7 +7,7 @@ use std::ffi::c_void;
 use std::marker::PhantomData;
 use std::os::fd::OwnedFd;
 
-use shared::ids::NodeId;
+use model::ids::NodeId;
 
 use super::{CallError, Connections, borrow_fd, check, raw};
 

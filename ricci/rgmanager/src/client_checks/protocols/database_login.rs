@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use md5::Md5;
-use node::files::off_loop;
+use node::atomic_files::off_loop;
 use sha1::Sha1;
 use sha2::{Digest as _, Sha256};
 

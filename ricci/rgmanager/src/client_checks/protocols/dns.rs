@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use shared::sentence;
+use model::sentence;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 

@@ -1,6 +1,6 @@
 //! The protocols that need only one exchange: Redis, SMTP, NFS and SMB.
 
-use shared::sentence;
+use model::sentence;
 use tokio::io::{AsyncReadExt as _, BufReader};
 
 use super::{BoxedStream, FaultKind, Request, RequestFault, read_line, receive, send};

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use shared::conf::client_check::{ClientCheck, parse_statuses};
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::conf::services::client_checks::{ClientCheck, parse_statuses};
+use model::sentence;
+use model::sentence::Sentence;
 use tokio::io::{AsyncReadExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;

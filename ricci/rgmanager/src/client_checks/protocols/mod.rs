@@ -14,11 +14,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use model::conf::services::client_checks::{CheckKind, ClientCheck};
+use model::ids::ServiceName;
+use model::sentence;
+use model::sentence::Sentence;
 use serde::{Deserialize, Serialize};
-use shared::conf::client_check::{CheckKind, ClientCheck};
-use shared::ids::ServiceName;
-use shared::sentence;
-use shared::sentence::Sentence;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -238,7 +238,7 @@ async fn read_line(wire: &mut (impl AsyncBufRead + Unpin)) -> io::Result<String>
 /// A server's text as one short line without control characters.
 fn quote(words: &[u8]) -> String {
     let text = String::from_utf8_lossy(words);
-    let visible = text.trim().chars().map(|c| if shared::conf::check::is_invisible(c) { ' ' } else { c });
+    let visible = text.trim().chars().map(|c| if model::conf::check::is_invisible(c) { ' ' } else { c });
     visible.take(QUOTE_CHARS_MAX).collect()
 }
 
@@ -247,7 +247,7 @@ pub(crate) fn read_answer(bytes: &[u8]) {
     let checks = CheckKind::NAMES.map(|kind| format!("<clientcheck type='{kind}' text='ok' user='u'/>")).concat();
     let text = format!("<cluster><rm><service name='s'>{checks}</service></rm></cluster>");
     let salted = SaltedPassword::default();
-    for service in shared::conf::load_view(&text).into_iter().flat_map(|conf| conf.services) {
+    for service in model::conf::load_view(&text).into_iter().flat_map(|conf| conf.services) {
         for check in service.checks.iter().filter(|check| check.kind != CheckKind::Https) {
             let (service, connect_limit) = (&service.name, Duration::ZERO);
             let request = Request { service, check, password: Some("p"), salted: &salted, connect_limit };

@@ -3,8 +3,8 @@
 //!
 //! The driver of replicated MariaDB databases uses the same login.
 
-use shared::conf::client_check::ClientCheck;
-use shared::sentence;
+use model::conf::services::client_checks::ClientCheck;
+use model::sentence;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 
 use super::{BoxedStream, FaultKind, Request, RequestFault, database_login, receive, send, tls};

@@ -1,7 +1,7 @@
 //! PostgreSQL's protocol 3.0. With a user, the check logs in and runs `SELECT 1`. Without one, it passes if the server
 //! accepts connections, as `pg_isready` does.
 
-use shared::sentence;
+use model::sentence;
 use tokio::io::AsyncReadExt as _;
 
 use super::{BoxedStream, FaultKind, Request, RequestFault, database_login, receive, send, tls};

@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
+use model::sentence;
 use node::process::{ProcessError, Run};
-use shared::sentence;
 
 use super::{FaultKind, Request, RequestFault, no_answer, quote};
 
@@ -27,7 +27,7 @@ pub(super) async fn run(request: Request<'_>) -> Result<(), RequestFault> {
         Ok(ended) => ended,
         Err(ProcessError::TooSlow { .. }) => return Err(no_answer(wait)),
         Err(error) => {
-            return Err(RequestFault::unsent(sentence!("the request failed: {error}", error = shared::chain(&error))));
+            return Err(RequestFault::unsent(sentence!("the request failed: {error}", error = model::chain(&error))));
         }
     };
     let end = match ended.code {

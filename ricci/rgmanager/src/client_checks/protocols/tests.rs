@@ -13,7 +13,7 @@ use super::*;
 
 fn check(attributes: &str, port: u16) -> ClientCheck {
     let check = format!("<clientcheck address='127.0.0.1' port='{port}' {attributes}/>");
-    let conf = shared::conf::load_view(&format!("<cluster><rm><service name='s'>{check}</service></rm></cluster>"));
+    let conf = model::conf::load_view(&format!("<cluster><rm><service name='s'>{check}</service></rm></cluster>"));
     conf.unwrap().services.remove(0).checks.remove(0)
 }
 

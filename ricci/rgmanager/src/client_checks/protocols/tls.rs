@@ -4,14 +4,14 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use node::files::off_loop;
+use model::conf::services::client_checks::ClientCheck;
+use model::sentence;
+use node::atomic_files::off_loop;
 use pinning::Trust;
 use rustls::ClientConfig;
 use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
 use rustls_platform_verifier::Verifier;
-use shared::conf::client_check::ClientCheck;
-use shared::sentence;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
@@ -64,7 +64,7 @@ pub(super) async fn for_database(check: Option<&ClientCheck>, wire: BoxedStream)
 
 /// Always checks the dates of the certificate; with `verify`, also its issuer and name.
 pub(super) async fn for_web(check: &ClientCheck, wire: BoxedStream) -> Result<BoxedStream, RequestFault> {
-    let verifies = check.attribute("verify").is_some_and(shared::agents::mapping::is_true);
+    let verifies = check.attribute("verify").is_some_and(model::agents::mapping::is_true);
     let config = if verifies { off_loop(verified).await } else { unverified() };
     let stream = handshake(Some(check), config.map_err(failed)?, wire).await?;
     if let Some(certificate) = stream.get_ref().1.peer_certificates().and_then(<[_]>::first) {
@@ -76,7 +76,7 @@ pub(super) async fn for_web(check: &ClientCheck, wire: BoxedStream) -> Result<Bo
 /// From when and until when the certificate at the address of a check is valid. The check itself reports a failure.
 pub(crate) async fn served_certificate(
     check: &ClientCheck,
-    owner: &shared::ids::NodeName,
+    owner: &model::ids::NodeName,
 ) -> Option<[time::OffsetDateTime; 2]> {
     let read = async {
         let host = check.address.map_or_else(|| owner.to_string(), |address| address.to_string());

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
 use engine::database::{Job, Role};
+use model::ids::NodeId;
 use sha1::{Digest as _, Sha1};
-use shared::ids::NodeId;
 
 use super::files::Files;
 use super::session::{identifier, literal};

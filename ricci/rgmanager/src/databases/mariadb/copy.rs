@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use shared::ids::NodeName;
+use model::ids::NodeName;
 use tokio::time::sleep;
 
 use super::accounts::REPLICATOR;

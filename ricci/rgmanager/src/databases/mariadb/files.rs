@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use model::conf::services::databases::Database;
+use node::atomic_files::off_loop;
 use node::databases::entries;
 use node::databases::mariadb::{Layout, option_name};
-use node::files::off_loop;
-use shared::conf::database::Database;
 
 use super::history::standby_id;
 use super::session::literal;
@@ -152,7 +152,7 @@ impl Files {
 
     /// Returns the path of the file.
     pub(super) fn generate(&self, name: &str, content: &str) -> DriverResult<String> {
-        node::files::create_folder(&self.run, 0o755).map_err(text)?;
+        node::atomic_files::create_folder(&self.run, 0o755).map_err(text)?;
         let path = self.run.join(name);
         self.account.write(&path, content).map(|_| path.display().to_string())
     }
@@ -173,8 +173,8 @@ impl Files {
         let path = self.layout.data.join(UNAPPLIED);
         let change = move || match may_have {
             true if path.exists() => Ok(()),
-            true => node::files::write_atomic(&path, b"After a restart, this copy may lack commits.\n", 0o644),
-            false => node::files::remove(&path).map(drop),
+            true => node::atomic_files::write_atomic(&path, b"After a restart, this copy may lack commits.\n", 0o644),
+            false => node::atomic_files::remove(&path).map(drop),
         };
         off_loop(change).await.map_err(text)
     }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::database::Position;
-use shared::ids::NodeId;
+use model::ids::NodeId;
 
 /// The server ID of term 0. Standbys have lower ones.
 pub(super) const FIRST_TERM: u64 = 1 << 31;

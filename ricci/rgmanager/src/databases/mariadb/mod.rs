@@ -19,10 +19,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use engine::database::{Position, Repair, Role};
+use model::conf::services::databases::{Database, ReplicationMode};
+use model::ids::NodeName;
 use node::databases::mariadb::{self, Layout, PASSWORDLESS};
 use node::databases::{Contents, beside};
-use shared::conf::database::{Database, ReplicationMode};
-use shared::ids::NodeName;
 use tokio::time::{sleep, timeout};
 
 use self::files::{Files, ServerMarker, Settings};
@@ -58,7 +58,7 @@ pub(super) fn read_output(text: &str) {
     assert!(history.contains(&History::read(&history.end())), "{text:?}");
     drop((session::values(text.as_bytes()), accounts::attached_networks(text), accounts::host(text)));
     drop((files::expression(text), text.lines().filter_map(mariadb::option).max()));
-    drop(shared::status::ServerVersion::of_release(text));
+    drop(model::status::ServerVersion::of_release(text));
     let _ = (files::complaint(text), mariadb::version(text), history.position());
 }
 

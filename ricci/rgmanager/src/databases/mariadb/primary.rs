@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use engine::database::{Job, Role};
-use shared::ids::NodeName;
+use model::ids::NodeName;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 

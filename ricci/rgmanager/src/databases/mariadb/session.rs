@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use shared::ids::NodeName;
-use shared::status::ServerVersion;
+use model::ids::NodeName;
+use model::status::ServerVersion;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use shared::ids::NodeName;
+use model::ids::NodeName;
 
 use super::accounts::{replication_password, stream_user};
 use super::files::{Files, ServerMarker};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use engine::database::Role;
-use shared::status::ServerVersion;
+use model::status::ServerVersion;
 
 use super::accounts::ADMINISTRATOR;
 use super::files::{Files, line};

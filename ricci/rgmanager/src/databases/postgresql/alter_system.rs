@@ -3,10 +3,10 @@
 //! Its values stay in force and are reported. A line goes only if replication depends on the setting, or when
 //! cluster.conf takes the setting over, so that an upgrade of this daemon changes no value.
 
+use model::conf::services::backups::ARCHIVE_SETTINGS;
+use model::conf::services::databases::Database;
+use model::status::LocalSetting;
 use node::databases::postgresql::{last_setting, setting};
-use shared::conf::backup::ARCHIVE_SETTINGS;
-use shared::conf::database::Database;
-use shared::status::LocalSetting;
 
 use super::files::{Files, word};
 use super::settings;

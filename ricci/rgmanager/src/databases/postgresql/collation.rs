@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use model::conf::services::databases::Database;
 use node::databases::postgresql::Layout;
-use shared::conf::database::Database;
 
 use super::files::Files;
-use super::needs::ask;
+use super::requirements::ask;
 use super::writers;
 use crate::databases::unit::COMMAND_WAIT;
 

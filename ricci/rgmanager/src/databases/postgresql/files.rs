@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use engine::database::{Position, Timeline};
+use model::conf::services::databases::Database;
 use node::databases::entries;
 use node::databases::postgresql::Layout;
-use shared::conf::database::Database;
 
 use super::history;
 use super::session::lsn;
@@ -126,7 +126,7 @@ impl Files {
 
     /// Returns whether the file has changed.
     pub(super) fn generate(&self, name: &str, content: &str) -> DriverResult<bool> {
-        node::files::create_folder(&self.run, 0o755).map_err(text)?;
+        node::atomic_files::create_folder(&self.run, 0o755).map_err(text)?;
         self.account.write(&self.run.join(name), content)
     }
 

@@ -4,7 +4,7 @@
 //! The comparison therefore comes before the first connection.
 
 use engine::database::{Position, Timeline};
-use shared::ids::Time;
+use model::ids::Time;
 
 use super::session::{Row, lsn};
 use crate::databases::server::FollowAbility;

@@ -6,11 +6,11 @@
 mod access;
 mod alter_system;
 mod backups;
-mod closed;
+mod closed_standby;
 mod collation;
 mod files;
 mod history;
-mod needs;
+mod requirements;
 mod session;
 mod settings;
 mod shutdown;
@@ -22,13 +22,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use engine::database::{Job, Position, Role};
+use model::conf::services::databases::Database;
+use model::ids::{NodeId, NodeName, Time};
+use model::status::ServerVersion;
+use node::atomic_files::off_loop;
 use node::databases::postgresql::{Layout, VERSION_MIN, data_version, last_setting, setting};
 use node::databases::{Contents, beside};
-use node::files::off_loop;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
-use shared::conf::database::Database;
-use shared::ids::{NodeId, NodeName, Time};
-use shared::status::ServerVersion;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -86,7 +86,7 @@ pub(super) fn read_output(text: &str) {
     drop((SourceReport::read(text), Postmaster::read(text), Control(text.to_owned()).last_record()));
     drop((settings::cleaned(text, Default::default()), ConfiguredRole::read(text), files::first_complaint(text)));
     backups::read_output(text);
-    let _ = closed::record_end(text, 8192, 1 << 24);
+    let _ = closed_standby::record_end(text, 8192, 1 << 24);
     let _ = (text.lines().filter_map(source::progress).max(), text.lines().any(settings::trusts_the_network));
 }
 
@@ -538,7 +538,7 @@ impl Server for Postgresql {
         if self.archives {
             self.stop(ctx).await?;
         }
-        if needs::doubt_locales(&ctx.reporter) {
+        if requirements::doubt_locales(&ctx.reporter) {
             self.survey.take().inspect(JoinHandle::abort);
         }
         self.start_standby(ctx, &files, ConfiguredRole::Frozen, "").await
@@ -680,7 +680,8 @@ impl Server for Postgresql {
         self.note_password(&ctx.job.database, &files).await;
         ctx.reporter.note(|figures| figures.local_settings = files.local_settings());
         if self.survey.as_ref().is_none_or(JoinHandle::is_finished) {
-            self.survey = Some(tokio::spawn(needs::survey(files.clone(), ctx.job.database.port, ctx.reporter.clone())));
+            self.survey =
+                Some(tokio::spawn(requirements::survey(files.clone(), ctx.job.database.port, ctx.reporter.clone())));
         }
         match &ctx.job.role {
             Role::Standby { source: Some(source), .. } => self.tend_standby(ctx, &files, source).await,

@@ -10,9 +10,9 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use engine::database::Job;
+use model::conf::services::databases::ReplicationMode;
+use model::ids::{NodeId, NodeName};
 use node::databases::postgresql::{last_setting, setting};
-use shared::conf::database::ReplicationMode;
-use shared::ids::{NodeId, NodeName};
 
 /// The account with which copies replicate.
 pub(super) const REPLICATOR: &str = "rgmanager_replication";

@@ -7,8 +7,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use model::ids::NodeName;
 use node::databases::{beside, entries, unused_beside};
-use shared::ids::NodeName;
 
 use super::files::{Files, word};
 use super::history::{self, History, SourceReport};

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::conf::services::databases::Database;
+use model::ids::NodeName;
+use node::atomic_files::{self, off_loop};
 use node::databases::redis::Layout;
 use node::databases::{entries, set_aside};
-use node::files::{self, off_loop};
-use shared::conf::database::Database;
-use shared::ids::NodeName;
 use tokio::sync::Mutex;
 
 use super::position::{PositionRecord, ServerInfo, TITLE};
@@ -45,7 +45,7 @@ fn word(path: &Path) -> String {
 /// Writes the record of a data folder durably.
 pub(super) async fn write_record(data: &Path, record: PositionRecord) -> DriverResult<()> {
     let path = data.join(RECORD);
-    off_loop(move || files::write_atomic(&path, format!("{record}\n").as_bytes(), 0o644)).await.map_err(text)
+    off_loop(move || atomic_files::write_atomic(&path, format!("{record}\n").as_bytes(), 0o644)).await.map_err(text)
 }
 
 impl Files {
@@ -62,7 +62,7 @@ impl Files {
 
     /// Writes a file in the run folder, and returns its path.
     fn generate(&self, name: &str, content: &str) -> DriverResult<String> {
-        files::create_folder(&self.run, 0o755).map_err(text)?;
+        atomic_files::create_folder(&self.run, 0o755).map_err(text)?;
         self.account.write(&self.run.join(name), content)?;
         Ok(word(&self.run.join(name)))
     }

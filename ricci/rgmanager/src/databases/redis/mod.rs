@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use engine::database::Position;
+use model::conf::services::databases::Database;
+use model::ids::NodeName;
 use node::databases::redis::{self as installed, Layout, Session};
 use node::databases::{Contents, beside};
-use shared::conf::database::Database;
-use shared::ids::NodeName;
 use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
 

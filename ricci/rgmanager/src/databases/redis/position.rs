@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use engine::database::Position;
-use shared::ids::NodeName;
+use model::ids::NodeName;
 
 use crate::databases::server::{FollowAbility, StandbyProgress};
 
@@ -96,10 +96,10 @@ impl ServerInfo {
     }
 
     /// Valkey also reports the release of Redis that it is compatible with.
-    pub(super) fn version(&self) -> Option<shared::status::ServerVersion> {
+    pub(super) fn version(&self) -> Option<model::status::ServerVersion> {
         ["valkey_version", "redis_version"]
             .into_iter()
-            .find_map(|name| shared::status::ServerVersion::of_release(self.text(name)))
+            .find_map(|name| model::status::ServerVersion::of_release(self.text(name)))
     }
 
     pub(super) fn number(&self, name: &str) -> u64 {

@@ -3,11 +3,14 @@
 //! Every command is also applied to a copy of the document, so that the paths of later commands are right. Comments,
 //! and the order of elements where it has no effect, are not reproduced.
 
-use shared::agents::mapping;
-use shared::conf::duration::atoi;
-use shared::conf::placement::is_condition;
-use shared::conf::{Document, Edit, EditError, ElementId, apply, new_document, renames, secret, view};
-use shared::ids::ServiceName;
+use model::agents::mapping;
+use model::conf::changes::renames;
+use model::conf::duration::atoi;
+use model::conf::secrets::masking;
+use model::conf::services::databases;
+use model::conf::services::placement::is_condition;
+use model::conf::{Document, Edit, EditError, ElementId, apply, new_document, view};
+use model::ids::ServiceName;
 
 use super::{line, named};
 
@@ -75,7 +78,7 @@ impl Steps<'_> {
         let pairs = attributes.iter().map(|(name, value)| match value.as_str() {
             "" => format!("{name}="),
             // A value can contain a secret of its own: `--password="…"`.
-            value => format!("{name}={}", secret::mask_text(secret::shown(name, value))),
+            value => format!("{name}={}", masking::mask_text(masking::shown(name, value))),
         });
         self.steps.push(words.iter().map(|word| (*word).to_owned()).chain(pairs).collect());
     }
@@ -173,10 +176,10 @@ impl Steps<'_> {
 
     /// `push` recognizes the other secrets by their names.
     fn with_setting_masked(&self, element: ElementId, mut pairs: Pairs) -> Pairs {
-        let is_secret = self.new.name(element) == shared::conf::database::SETTING
-            && secret::holds_secret("value", |name| self.new.attribute(element, name));
+        let is_secret = self.new.name(element) == databases::SETTING
+            && masking::holds_secret("value", |name| self.new.attribute(element, name));
         for (_, value) in pairs.iter_mut().filter(|(name, _)| is_secret && name == "value") {
-            secret::MASK.clone_into(value);
+            masking::MASK.clone_into(value);
         }
         pairs
     }

@@ -2,8 +2,8 @@
 
 mod ccs;
 
-use shared::ids::ServiceName;
-use shared::status::Command;
+use model::ids::ServiceName;
+use model::status::Command;
 
 pub use ccs::{of_change, of_cluster};
 

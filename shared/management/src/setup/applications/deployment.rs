@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use shared::conf::model::Service;
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::conf::types::Service;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Sentence;
 
-use super::wanted::values;
+use super::input::values;
 use crate::setup::folders::clean_path;
 
 /// What follows a service, or may stay on each node.

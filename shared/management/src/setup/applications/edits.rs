@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use shared::agents::footprint::parse_address;
-use shared::conf::client_check;
-use shared::conf::compose::{Application, ELEMENT, Images, NONE_NEEDED, project_name, read_images, write_images};
-use shared::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec, apply_all};
-use shared::conf::model::{Conf, Service};
-use shared::conf::{Document, EditError};
-use shared::ids::{ResourceName, ServiceName};
-use shared::tree::start_order;
+use model::agents::footprint::parse_address;
+use model::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec, apply_all};
+use model::conf::services::compose::{
+    Application, ELEMENT, Images, NONE_NEEDED, project_name, read_images, write_images,
+};
+use model::conf::services::start_order::start_order;
+use model::conf::services::{client_checks, probe_port};
+use model::conf::types::{Conf, Service};
+use model::conf::{Document, EditError};
+use model::ids::{ResourceName, ServiceName};
 
 use super::{ApplicationSpec, InspectedProject};
 use crate::setup::storage::{attributes, resource};
@@ -45,11 +47,11 @@ pub fn service(
     own.insert("name".into(), wanted.name.clone());
     let check = port.map(|port| {
         let kind = if found.web_ports.contains(&port) { "http" } else { "tcp" };
-        resource(client_check::ELEMENT, attributes(&[("type", kind), ("port", &port.to_string())]))
+        resource(client_checks::ELEMENT, attributes(&[("type", kind), ("port", &port.to_string())]))
     });
     let address = (!wanted.joins && !wanted.address.is_empty())
         .then(|| resource("ip", attributes(&[("address", &wanted.address)])));
-    let probe = wanted.probe_port.filter(|_| !wanted.joins).map(shared::conf::probe::resource);
+    let probe = wanted.probe_port.filter(|_| !wanted.joins).map(probe_port::resource);
     let main = if wanted.joins { further(&wanted.name, &found.application) } else { resource(ELEMENT, own) };
     let others = others.iter().map(|application| further(&wanted.name, application));
     ServiceSpec {
@@ -99,7 +101,7 @@ pub fn remove(conf: &Conf, name: &ServiceName) -> Vec<Edit> {
 
 /// The addresses of a service.
 pub fn addresses(service: &Service) -> Vec<IpAddr> {
-    super::wanted::values(service, "address").filter_map(|text| parse_address(text)).collect()
+    super::input::values(service, "address").filter_map(|text| parse_address(text)).collect()
 }
 
 /// A project in cluster.conf.

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use model::conf::duration::parse_duration_s;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use shared::conf::duration::parse_duration_s;
 
 /// The label of the containers that the cluster has created.
 pub const MANAGED: &str = "cluster.managed";
@@ -232,7 +232,7 @@ fn mentions(name: &str, service: &Value, peers: &Peers<'_>) -> Vec<String> {
 
 /// The name in `images` of cluster.conf for the image of a hook or a mount.
 fn further_key(part: &str, image: &str) -> String {
-    format!("{part}.{}", shared::conf::digest(image).0.chars().take(6).collect::<String>())
+    format!("{part}.{}", model::conf::digest(image).0.chars().take(6).collect::<String>())
 }
 
 fn image_of(project: &str, name: &str, service: &Value) -> String {
@@ -373,11 +373,8 @@ impl Project {
                 // The digest keeps /a-b and /a/b apart.
                 let plain: String =
                     path.chars().map(|it| if it.is_ascii_alphanumeric() { it } else { '-' }).take(60).collect();
-                let key = format!(
-                    "{}{plain}-{}",
-                    part.name,
-                    shared::conf::digest(path).0.chars().take(6).collect::<String>()
-                );
+                let key =
+                    format!("{}{plain}-{}", part.name, model::conf::digest(path).0.chars().take(6).collect::<String>());
                 all.push(ManagedVolume {
                     name: format!("{}_{key}", self.name),
                     key,

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use shared::agents::programs::Platform;
-use shared::conf::compose::{Application, NONE_NEEDED};
-use shared::conf::model::Conf;
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::{Sentence, Text};
+use model::agents::programs::Platform;
+use model::conf::services::compose::{Application, NONE_NEEDED};
+use model::conf::types::Conf;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::{Sentence, Text};
 
 use super::project::{ComposeService, Port, VolumeLocation};
 use super::{ApplicationSpec, DataSharing, HostFacts, HostNeeds, InspectedProject, ProjectFacts};

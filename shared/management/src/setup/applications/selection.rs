@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::conf::services::compose::{Application, NONE_NEEDED};
 use serde_json::Value;
-use shared::conf::compose::{Application, NONE_NEEDED};
 
 use super::project::{ComposeService, Port, Project};
 

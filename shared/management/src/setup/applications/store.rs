@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
-use shared::conf::compose::{Application, NO_STORE, is_apart, store_beside};
-use shared::conf::model::Service;
-use shared::conf::prerequisite::Prerequisite;
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::conf::services::compose::{Application, NO_STORE, is_apart, store_beside};
+use model::conf::services::prerequisites::Prerequisite;
+use model::conf::types::Service;
+use model::sentence;
+use model::sentence::Sentence;
 
-use super::wanted::values;
+use super::input::values;
 use crate::setup::databases::Invalid;
-use crate::setup::databases::wanted::{bare, invalid};
+use crate::setup::databases::input::{bare, invalid};
 use crate::setup::folders::{check_mountpoint, clean_path};
 
 /// Reads the entry `store`.

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use model::agents::programs::Platform;
+use model::conf::services::compose::{Application, Images};
+use model::ids::NodeName;
+use model::sentence::Text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::agents::programs::Platform;
-use shared::conf::compose::{Application, Images};
-use shared::ids::NodeName;
-use shared::sentence::Text;
 
 use super::project::Project;
 

@@ -8,9 +8,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::live::addresses;
-use shared::conf::addresses::is_in_subnet;
-use shared::conf::ldirectord::{METHODS, RealServer, VirtualService};
-use shared::ids::NodeName;
+use model::conf::services::addresses::is_in_subnet;
+use model::conf::services::ldirectord::{METHODS, RealServer, VirtualService};
+use model::ids::NodeName;
 
 /// The network settings of a node that affect load balancers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -249,7 +249,7 @@ fn contains(network: &str, address: IpAddr) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use shared::conf::ldirectord::parse;
+    use model::conf::services::ldirectord::parse;
 
     #[test]
     fn unmet_requirements_name_their_nodes_and_servers() {

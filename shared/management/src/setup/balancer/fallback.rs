@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use shared::conf::ldirectord::parse;
+use model::conf::services::ldirectord::parse;
 
 /// The addresses that clients of these services are sent to when no real server responds.
 pub fn page_addresses(config: &str) -> Vec<SocketAddr> {

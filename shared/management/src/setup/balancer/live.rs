@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{KernelServer, KernelService, KernelTable};
-use shared::conf::ldirectord::{RealServer, VirtualService, parse};
+use model::conf::services::ldirectord::{RealServer, VirtualService, parse};
 
 /// Maximum number of addresses shown for a range in a `real` line.
 const RANGE_MAX: u32 = 256;

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::live::addresses;
-use shared::conf::ldirectord::{Director, parse};
+use model::conf::services::ldirectord::{Director, parse};
 
 /// Settings that send, run or write something, or that start ldirectord in another way.
 const LEFT_OUT: &[&str] = &[

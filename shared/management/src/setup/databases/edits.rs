@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use shared::conf::database::{self, Database, DatabaseKind};
-use shared::conf::edit::{AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, Edit, ResourceSpec, ServiceSpec};
-use shared::conf::model::{Conf, Service};
-use shared::conf::{Document, access};
-use shared::ids::{DomainName, NodeName, ServiceName};
-use shared::sentence;
+use model::conf::Document;
+use model::conf::edit::{AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, Edit, ResourceSpec, ServiceSpec};
+use model::conf::services::database_access;
+use model::conf::services::databases::{self, Database, DatabaseKind};
+use model::conf::types::{Conf, Service};
+use model::ids::{DomainName, NodeName, ServiceName};
+use model::sentence;
 
 use super::Offer;
-use super::wanted::{self, Invalid, invalid};
+use super::input::{self, Invalid, invalid};
 
 /// Maximum number of server settings in a text.
 const SETTINGS_MAX: usize = 200;
@@ -86,7 +87,7 @@ fn no_database(name: &ServiceName) -> Invalid {
 }
 
 pub(super) fn one_node(conf: &Conf, text: &str) -> Result<NodeName, Invalid> {
-    match wanted::nodes(conf, "node", text)?.as_slice() {
+    match input::nodes(conf, "node", text)?.as_slice() {
         [node] => Ok(node.clone()),
         _ => Err(invalid("node", sentence!("choose one node"))),
     }
@@ -143,7 +144,7 @@ pub fn read_access(text: &str) -> Result<Vec<String>, Invalid> {
     let mut rules = Vec::new();
     for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
         let number = index + 1;
-        let rule = access::parse(line.trim_end()).map_err(|hint| {
+        let rule = database_access::parse(line.trim_end()).map_err(|hint| {
             invalid("access", sentence!("the rule in line {number} is not valid: {hint}", number, hint))
         })?;
         rules.extend(Some(rule).filter(|rule| !rule.is_empty()));
@@ -163,13 +164,13 @@ pub fn write_access(rules: &[String]) -> String {
 pub fn change(document: &Document, conf: &Conf, name: &ServiceName, change: &SettingsChange) -> Result<Edit, Invalid> {
     let (_, present, offer) = find(conf, name)?;
     let mut resources = ServiceSpec::read(document, name).map(|service| service.resources).unwrap_or_default();
-    let own = resources.iter_mut().find(|child| child.kind == database::ELEMENT).ok_or_else(|| no_database(name))?;
-    let clients = change.clients.as_ref().map(|text| wanted::clients(offer, text)).transpose()?;
+    let own = resources.iter_mut().find(|child| child.kind == databases::ELEMENT).ok_or_else(|| no_database(name))?;
+    let clients = change.clients.as_ref().map(|text| input::clients(offer, text)).transpose()?;
     if let Some(clients) = clients.filter(|_| !offer.kind.is_like_redis()) {
         own.attributes.insert("clients".into(), clients.join(" "));
     }
     if let Some(text) = &change.mode {
-        own.attributes.insert("mode".into(), wanted::mode(offer, text)?.name().into());
+        own.attributes.insert("mode".into(), input::mode(offer, text)?.name().into());
     }
     own.attributes.extend(change.restart.map(|number| ("restart".to_owned(), number.to_string())));
     // Unchanged rules keep their place among the settings.
@@ -177,12 +178,12 @@ pub fn change(document: &Document, conf: &Conf, name: &ServiceName, change: &Set
         if offer.kind != DatabaseKind::Postgresql {
             return Err(invalid("access", sentence!("only PostgreSQL has access rules")));
         }
-        own.children.retain(|child| child.kind != access::ELEMENT);
-        own.children.extend(rules.iter().map(|rule| element(access::ELEMENT, &[("rule", rule)])));
+        own.children.retain(|child| child.kind != database_access::ELEMENT);
+        own.children.extend(rules.iter().map(|rule| element(database_access::ELEMENT, &[("rule", rule)])));
     }
     for (setting, value) in &change.settings {
         let place = own.children.iter().position(|child| child.attributes.get("name") == Some(setting));
-        let new = value.as_ref().map(|value| element(database::SETTING, &[("name", setting), ("value", value)]));
+        let new = value.as_ref().map(|value| element(databases::SETTING, &[("name", setting), ("value", value)]));
         match (place, new) {
             (Some(place), Some(new)) => own.children[place] = new,
             (Some(place), None) => drop(own.children.remove(place)),

@@ -3,10 +3,10 @@
 
 use std::net::IpAddr;
 
+use model::ids::NodeName;
+use model::sentence::Text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::ids::NodeName;
-use shared::sentence::Text;
 
 use crate::wire::servers::{Listener, Server};
 

@@ -1,11 +1,11 @@
 //! The checks of the nodes that are to hold copies of a database. Asks no node.
 
-use shared::agents::footprint::{FootprintItem, things};
-use shared::conf::model::{Conf, Service};
-use shared::ids::NodeName;
-use shared::placement::is_allowed;
-use shared::sentence;
-use shared::tree::start_order;
+use model::agents::footprint::{FootprintItem, things};
+use model::conf::services::start_order::start_order;
+use model::conf::types::{Conf, Service};
+use model::ids::NodeName;
+use model::placement::is_allowed;
+use model::sentence;
 
 use super::{Contents, CopyFacts, InstalledServer, Offer, Report};
 use crate::setup::review::{Finding, error, grouped, unchecked, warning};

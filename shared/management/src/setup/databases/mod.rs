@@ -5,19 +5,19 @@ pub mod backups;
 pub mod edits;
 mod facts;
 mod findings;
+pub(super) mod input;
 pub mod progress;
 mod review;
-pub(super) mod wanted;
-pub mod words;
+pub mod state_text;
 
-use shared::conf::client_check::CheckKind;
-use shared::conf::database::{DatabaseKind, ReplicationMode};
+use model::conf::services::client_checks::CheckKind;
+use model::conf::services::databases::{DatabaseKind, ReplicationMode};
 
 use crate::wire::servers::Server;
 
 pub use facts::{Contents, CopyFacts, CopyQuery, InstalledServer, Report};
+pub use input::{Invalid, NewDatabase, NewDatabaseSpec};
 pub use review::{CopyPlan, Creation, new_copy_query, review_copy, review_database};
-pub use wanted::{Invalid, NewDatabase, NewDatabaseSpec};
 
 /// What differs between the servers that can be replicated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

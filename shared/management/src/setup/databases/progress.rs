@@ -1,11 +1,11 @@
 //! Follows a new copy until it is ready, or until waiting is pointless. The caller supplies each status and the time.
 
-use shared::ids::{NodeName, Time};
-use shared::sentence;
-use shared::sentence::Text;
-use shared::status::{CopyRole, DatabaseStatus};
+use model::ids::{NodeName, Time};
+use model::sentence;
+use model::sentence::Text;
+use model::status::{CopyRole, DatabaseStatus};
 
-use super::words;
+use super::state_text;
 
 /// The cluster repeats a failed job, so only a failure this long after the first one counts.
 const FAILURE_MS: u64 = 30_000;
@@ -44,7 +44,7 @@ impl CopyWait {
     /// `database` is `None` while the cluster does not report it.
     pub fn observe(&mut self, database: Option<&DatabaseStatus>, now: Time) -> Progress {
         let copy = database.and_then(|database| database.copies.iter().find(|copy| copy.node == self.node));
-        let state = copy.map_or_else(|| "waiting for status from the cluster".into(), words::state);
+        let state = copy.map_or_else(|| "waiting for status from the cluster".into(), state_text::state);
         let role = copy.map_or(CopyRole::Offline, |copy| copy.role);
         if matches!(role, CopyRole::Primary | CopyRole::Streaming) {
             return Progress::Done(state);

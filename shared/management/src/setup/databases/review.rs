@@ -1,20 +1,21 @@
 //! What adding a database or a copy would do with the nodes as they are. Asks no node.
 
+use model::agents::footprint::{FootprintItem, things};
+use model::conf::edit::{Edit, ResourceSpec, ServiceSpec};
+use model::conf::secrets::sealed;
+use model::conf::services;
+use model::conf::services::client_checks;
+use model::conf::services::databases::{self, ReplicationMode};
+use model::conf::services::start_order::start_order;
+use model::conf::types::Conf;
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
+use model::sentence::Sentence;
 use serde::{Deserialize, Serialize};
-use shared::agents::footprint::{FootprintItem, things};
-use shared::conf::client_check;
-use shared::conf::database::{self, ReplicationMode};
-use shared::conf::edit::{Edit, ResourceSpec, ServiceSpec};
-use shared::conf::model::Conf;
-use shared::conf::sealed;
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::tree::start_order;
 
 use super::edits::{self, attributes, element};
 use super::findings::{self, Host, hosts};
-use super::wanted::{Invalid, invalid, nodes};
+use super::input::{Invalid, invalid, nodes};
 use super::{Contents, CopyQuery, NewDatabaseSpec, Offer, Report};
 use crate::setup::probe_port;
 use crate::setup::review::{Finding, Review, error, grouped, warning};
@@ -219,10 +220,10 @@ fn service(wanted: &NewDatabaseSpec, (source, installed): Host<'_>, account: &Ac
         ("database", user),
         ("password", password.as_str()),
     ];
-    let mut resources: Vec<ResourceSpec> = vec![element(database::ELEMENT, &own)];
+    let mut resources: Vec<ResourceSpec> = vec![element(databases::ELEMENT, &own)];
     resources.extend((!wanted.address.is_empty()).then(|| element("ip", &[("address", &wanted.address)])));
-    resources.extend(wanted.probe_port.map(shared::conf::probe::resource));
-    resources.push(element(client_check::ELEMENT, &login));
+    resources.extend(wanted.probe_port.map(services::probe_port::resource));
+    resources.push(element(client_checks::ELEMENT, &login));
     ServiceSpec {
         name: ServiceName::parse(&wanted.name),
         attributes: attributes(&[("recovery", "relocate")]),

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use shared::conf::edit::apply_all;
-use shared::conf::model::Conf;
-use shared::conf::{Edit, load};
-use shared::ids::{NodeName, ServiceName, Time};
-use shared::status::{CopyRole, CopyStatus, DatabaseStatus};
+use model::conf::edit::apply_all;
+use model::conf::types::Conf;
+use model::conf::{Edit, load};
+use model::ids::{NodeName, ServiceName, Time};
+use model::status::{CopyRole, CopyStatus, DatabaseStatus};
 
 use super::edits::{self, SettingsChange};
 use super::progress::{CopyWait, Progress};

@@ -1,9 +1,9 @@
 //! What a replicated folder changes in cluster.conf.
 
-use shared::conf::check::data::GENERATION;
-use shared::conf::edit::{AttributeChanges, DomainNodeSpec, DomainSpec, Edit, ResourceSpec, ServiceSpec};
-use shared::conf::{Document, EditError};
-use shared::ids::{DomainName, NodeName, ServiceName};
+use model::conf::check::services::data::GENERATION;
+use model::conf::edit::{AttributeChanges, DomainNodeSpec, DomainSpec, Edit, ResourceSpec, ServiceSpec};
+use model::conf::{Document, EditError};
+use model::ids::{DomainName, NodeName, ServiceName};
 
 use super::{ExistingFolder, Layout};
 use crate::setup::storage::{FileSystem, drbd, in_start_order, inside_drbd, mount_of_drbd};

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use model::conf::types::Conf;
+use model::ids::NodeName;
+use model::placement::is_allowed;
+use model::sentence;
+use model::sentence::Text;
 use serde::{Deserialize, Serialize};
-use shared::conf::model::Conf;
-use shared::ids::NodeName;
-use shared::placement::is_allowed;
-use shared::sentence;
-use shared::sentence::Text;
 
 use super::space::{Chooser, RESERVE_BYTES};
-use super::{BackingSpace, DataState, FolderData, FolderFacts, FolderSpec, Layout, Space, words};
+use super::{BackingSpace, DataState, FolderData, FolderFacts, FolderSpec, Layout, Space, state_text};
 use crate::setup::review::{Finding, Review, error, sorted, unchecked, warning};
 use crate::setup::storage::drbd::{Condition, Definition};
 use crate::setup::storage::{
@@ -121,7 +121,7 @@ pub fn review_folder(
         let chosen = survey.of(node).and_then(|(storage, facts)| {
             if let Some(backing) = &facts.backing {
                 let text = sentence!("{node} already has a DRBD resource named {name}", node, name);
-                return Err(Box::new(error(text, words::attach_or_remove(name, &backing.mountpoint))));
+                return Err(Box::new(error(text, state_text::attach_or_remove(name, &backing.mountpoint))));
             }
             findings.extend(check_drbd_node((node, storage), name, mountpoint, FileSystem::Ext4));
             findings.extend(of_place(mountpoint, (node, facts), source));
@@ -206,7 +206,7 @@ fn unusable(name: &str, node: &NodeName, condition: Option<Condition>, survey: &
         return Some(error(text, sentence!("Check on both nodes: drbdadm status {name}", name)));
     }
     let text = sentence!("The file system of the folder {name} on {node} is damaged", name, node);
-    (survey.state(node) == Some(DataState::Unreadable)).then(|| error(text, words::repair(name)))
+    (survey.state(node) == Some(DataState::Unreadable)).then(|| error(text, state_text::repair(name)))
 }
 
 /// An empty directory can be the newest state, as with a queue.

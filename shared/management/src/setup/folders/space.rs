@@ -1,13 +1,13 @@
 //! Where a node stores its copy of a folder.
 
+use model::agents::footprint::{FootprintItem, things};
+use model::conf::services::start_order::start_order;
+use model::conf::types::Conf;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Sentence;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::agents::footprint::{FootprintItem, things};
-use shared::conf::model::Conf;
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Sentence;
-use shared::tree::start_order;
 
 use super::{FolderFacts, FolderSpec};
 use crate::setup::review::{Finding, error};

@@ -1,7 +1,7 @@
 //! The review of a new folder, and its edits.
 
-use shared::conf::model::Conf;
-use shared::conf::{Document, apply, load_view};
+use model::conf::types::Conf;
+use model::conf::{Document, apply, load_view};
 
 use super::*;
 use crate::setup::storage::{Disk, NodeFacts, NodeStorage, VolumeGroup};
@@ -44,7 +44,7 @@ fn review(entries: &[(&str, &str)], change: Change) -> (String, Option<Layout>) 
 }
 
 fn review_with_owner(owner: Option<&str>, entries: &[(&str, &str)], change: Change) -> (String, Option<Layout>) {
-    let owner = owner.map(shared::ids::NodeName::from);
+    let owner = owner.map(model::ids::NodeName::from);
     let mut all = serde_json::json!({"name": "shop", "mountpoint": "“/srv//shop/”", "size": "1g"});
     entries.iter().for_each(|(name, value)| all[name] = (*value).into());
     let wanted = match serde_json::from_value::<NewFolder>(all).unwrap().parse(&conf()) {
@@ -113,13 +113,13 @@ fn refusals_name_the_cause() {
 fn service_runs_on_both_copies_and_after_the_removal_only_where_the_files_are() {
     let (said, layout) = review(&[], |node, _, it| it.bytes = if node == "n2" { 9000 } else { 4000 });
     assert!(said.contains("/srv/shop on n1 has files of its own, which will be set aside"), "{said}");
-    let (service, layout) = (shared::ids::ServiceName::parse("shop"), layout.unwrap());
+    let (service, layout) = (model::ids::ServiceName::parse("shop"), layout.unwrap());
     let nodes = |text: &str| {
         let conf = load_view(text).unwrap();
         let domain = conf.domains.iter().find(|it| it.restricted && Some(&it.name) == conf.services[0].domain.as_ref());
         Vec::from_iter(domain.unwrap().nodes.iter().map(|(node, _)| node.to_string()))
     };
-    let edited = |text: &str, edits: &dyn Fn(&Document) -> Vec<shared::conf::Edit>| {
+    let edited = |text: &str, edits: &dyn Fn(&Document) -> Vec<model::conf::Edit>| {
         let mut document = Document::parse(text).0;
         for edit in edits(&document) {
             apply(&mut document, &edit).unwrap();

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use model::ids::NodeName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::ids::NodeName;
 
 use super::{Contents, Space};
 use crate::setup::storage::drbd::Definition;
@@ -138,11 +138,10 @@ pub fn secret_name(folder: &str) -> String {
 pub fn render(definition: &Definition, mountpoint: &str, secret: &str) -> Option<String> {
     let is_plain = (1..64).contains(&secret.len()) && secret.chars().all(|letter| letter.is_ascii_alphanumeric());
     let text = definition.render_with(DISK, &format!("{NET}shared-secret \"{secret}\"; "))?;
-    (is_plain && super::wanted::check_mountpoint(mountpoint).is_none())
-        .then(|| format!("{HEADING}{mountpoint}\n{text}"))
+    (is_plain && super::input::check_mountpoint(mountpoint).is_none()).then(|| format!("{HEADING}{mountpoint}\n{text}"))
 }
 
 /// The mount point in a file that `render` has made.
 pub fn mountpoint_of(file: &str) -> Option<&str> {
-    file.lines().next()?.strip_prefix(HEADING).filter(|path| super::wanted::check_path(path).is_none())
+    file.lines().next()?.strip_prefix(HEADING).filter(|path| super::input::check_path(path).is_none())
 }

@@ -2,14 +2,15 @@
 
 use super::sbd::{self, NewSbd};
 use super::{FileSystem, NewDrbd, NodeFacts, Plan, drbd};
-use shared::agents::sbd::{AGENT, SbdUse};
-use shared::conf::edit::{
+use model::agents::sbd::{AGENT, SbdUse};
+use model::conf::edit::{
     AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, Edit, InstanceSpec, MethodSpec, ResourceSpec, ServiceSpec,
 };
-use shared::conf::model::{Conf, Domain};
-use shared::conf::{Document, EditError, view};
-use shared::ids::{DomainName, NodeName, ServiceName};
-use shared::tree::start_level;
+use model::conf::services::start_order::start_level;
+use model::conf::services::{client_checks, databases};
+use model::conf::types::{Conf, Domain};
+use model::conf::{Document, EditError, view};
+use model::ids::{DomainName, NodeName, ServiceName};
 
 const CLUSTER_FILE_SYSTEM: &str = "clusterfs";
 /// In a split of two nodes, the first one has this much time to reset the second. sbd reads its slot once a second.
@@ -106,9 +107,8 @@ pub(crate) fn in_start_order(mut resources: Vec<ResourceSpec>) -> Vec<ResourceSp
 
 /// Addresses and scripts would start before a `<drbd>` beside them.
 pub(crate) fn inside_drbd(name: &str, resources: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
-    let (checks, children): (Vec<_>, Vec<_>) = resources.into_iter().partition(|one| {
-        matches!(one.kind.as_str(), shared::conf::client_check::ELEMENT | shared::conf::database::ELEMENT)
-    });
+    let (checks, children): (Vec<_>, Vec<_>) =
+        resources.into_iter().partition(|one| matches!(one.kind.as_str(), client_checks::ELEMENT | databases::ELEMENT));
     let drbd = ResourceSpec { children, ..resource("drbd", attributes(&[("name", name), ("resource", name)])) };
     [drbd].into_iter().chain(checks).collect()
 }

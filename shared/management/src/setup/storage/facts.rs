@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::drbd;
 use super::sbd::{NodeSbd, SbdDisk};
-use shared::agents::programs::Platform;
-use shared::ids::NodeName;
+use model::agents::programs::Platform;
+use model::ids::NodeName;
 
 /// The storage of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -6,10 +6,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Plan;
-use shared::agents::mapping::{self, Runner};
-use shared::conf::model::Conf;
-use shared::ids::NodeName;
-use shared::tree::start_order;
+use model::agents::mapping::{self, Runner};
+use model::conf::services::start_order::start_order;
+use model::conf::types::Conf;
+use model::ids::NodeName;
 
 /// The subjects of an inspection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use shared::ids::{NodeName, ServiceName};
+use model::ids::{NodeName, ServiceName};
 
 pub use checks::{check, check_edits, check_inspections, check_sbd, compare};
 pub(super) use checks::{check_drbd_node, check_hostnames, check_mount_point};

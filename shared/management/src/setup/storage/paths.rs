@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 
 use super::{NodeStorage, Session};
-use shared::agents::programs::Platform;
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::agents::programs::Platform;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Sentence;
 
 const DEFAULT_PORT: u16 = 3260;
 

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::facts::StorageByNode;
-use shared::agents::sbd::MARGIN_S;
+use model::agents::sbd::MARGIN_S;
 
 /// The first bytes of an SBD disk. blkid does not know them.
 pub const MAGIC: &str = "SBD_SBD_";

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::facts::StorageByNode;
 use super::sbd::NewSbd;
 use super::{FileSystem, NewDrbd, NodeFacts, NodeStorage, Plan, Volume, drbd};
-use shared::ids::NodeName;
+use model::ids::NodeName;
 
 /// Steps that can run at the same time.
 type Stage = Vec<(NodeName, Step)>;

@@ -13,7 +13,7 @@ use anyhow::{Context, Result, bail};
 use clap::Args;
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::{BmcMode, Endpoint, Lab, wait_for};
-use shared::text::ServiceState;
+use model::rhel6_text::ServiceState;
 
 use crate::{large, pacemaker};
 
@@ -112,7 +112,7 @@ fn small(runs: usize) -> Result<()> {
     wait_for("a fence agent to be at work", FAILOVER, || {
         let status = cluster.status(1)?;
         let victim = status.node(&lab::host_name(HOSTS).into())?;
-        victim.fencing.as_ref().filter(|fencing| fencing.step == shared::status::FencingStep::Running).map(|_| ())
+        victim.fencing.as_ref().filter(|fencing| fencing.step == model::status::FencingStep::Running).map(|_| ())
     })?;
     series(&cluster.lab, "clustat, a fence hangs", runs, &["clustat"])
 }

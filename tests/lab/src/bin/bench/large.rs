@@ -8,13 +8,13 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
-use shared::ids::{ConfDigest, ConfVersion, NodeId, NodeName, ResourceName, ServiceName, Time};
-use shared::socket::{Reply, SocketRequest};
-use shared::status::{
+use model::control_socket::{Reply, SocketRequest};
+use model::ids::{ConfDigest, ConfVersion, NodeId, NodeName, ResourceName, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{
     ClusterStatus, ConfInForce, FencingStatus, FencingStep, Membership, NodeStatus, Phase, Quorum, Reason,
     ResourceState, ResourceStatus, ServiceStatus,
 };
-use shared::text::ServiceState;
 
 use crate::commands::tell;
 

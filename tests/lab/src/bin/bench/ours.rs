@@ -8,7 +8,8 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
 use lab::{Endpoint, HttpPoller, epoch_s, host_name};
-use shared::text::ServiceState;
+use model::detection::fast_detection;
+use model::rhel6_text::ServiceState;
 
 use crate::FailoverOptions;
 use crate::fault::Fault;
@@ -40,7 +41,7 @@ pub(crate) fn contender(hosts: usize, wanted: &FailoverOptions) -> Result<Failov
     if wanted.fault.contains(&Fault::Plug) {
         (options.fencing, options.witness) = (Fencing::Both, hosts == 2);
     }
-    let is_watched = !wanted.without_fast_detection && options.token_ms >= shared::fast_detection::TOKEN_MS_MIN;
+    let is_watched = !wanted.without_fast_detection && options.token_ms >= fast_detection::TOKEN_MS_MIN;
     options.log_level = "info,rgmanager=debug".to_owned();
     let cluster = Cluster::boot(options)?;
     let target = SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80);

@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, Result};
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
 use lab::{BMC_PASSWORD, BMC_USER, Endpoint, HttpPoller, Lab, LabOptions, bmc_address, epoch_s, host_name, wait_for};
+use model::conf::cluster::corosync;
 
 use crate::fault::Fault;
 use crate::phases::{Failover, FailoverRun};
@@ -148,8 +149,8 @@ fn boot_with(hosts: usize, token_ms: Option<u64>) -> Result<Lab> {
     let mut options = ClusterOptions::web(hosts);
     options.token_ms = token_ms.unwrap_or(TOKEN_MS);
     let conf = options.conf(1);
-    let compiled = shared::conf::load(&conf).conf.context("the lab's own cluster.conf cannot be read")?;
-    let corosync = shared::conf::corosync::render_corosync_conf(&compiled, &Default::default());
+    let compiled = model::conf::load(&conf).conf.context("the lab's own cluster.conf cannot be read")?;
+    let corosync = corosync::render_corosync_conf(&compiled, &Default::default());
     let is_timeout = |line: &str| ["token", "consensus", "knet_ping"].iter().any(|name| line.trim().starts_with(name));
     let corosync: String =
         corosync.split_inclusive('\n').filter(|line| token_ms.is_some() || !is_timeout(line)).collect();

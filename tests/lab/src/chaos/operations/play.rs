@@ -289,7 +289,7 @@ impl<'a> Run<'a> {
     /// A snapshot within the periods that the cluster shows as restorable.
     fn restorable(&self, number: usize) -> Option<Snapshot> {
         let look = || {
-            let status: shared::status::ClusterStatus = serde_json::from_value(self.site.any_clustat(&[])?).ok()?;
+            let status: model::status::ClusterStatus = serde_json::from_value(self.site.any_clustat(&[])?).ok()?;
             let database = status.services.iter().find_map(|service| service.database.as_ref())?;
             let periods = &database.backup()?.periods;
             if periods.is_empty() && !self.damage.is_empty() {

@@ -14,6 +14,7 @@ use super::clients::Service;
 use super::script::{Operation, Part, Script};
 use super::step::{Role, StepAction};
 use crate::database::{MARIADB, PASSWORD, POSTGRESQL, USER};
+use crate::machine::netns;
 use crate::shop::{self, Shop};
 use crate::{
     BMC_PASSWORD, BMC_USER, CommandOutput, Endpoint, Lab, LabOptions, before_the_test, bmc_address, host_name,
@@ -237,7 +238,7 @@ impl Drop for Site {
 
 /// Lets a step fill this folder. Only this thread and what it starts see the mount, so it ends with them.
 fn limit_room(folder: &Path) -> Result<()> {
-    crate::netns::unshare(UnshareFlags::NEWNS)?;
+    netns::unshare(UnshareFlags::NEWNS)?;
     mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?;
     Ok(mount("repository", folder, "tmpfs", MountFlags::empty(), Some(c"size=500m,mode=755"))?)
 }

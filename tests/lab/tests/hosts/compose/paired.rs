@@ -42,7 +42,7 @@ fn deployments_keep_the_volumes_as_under_plain_docker() -> Result<()> {
 
 fn compare(habits: &[&str]) -> Result<()> {
     let (seed, mut habits) = (std::env::var("SEED").unwrap_or_default(), habits.to_vec());
-    habits.sort_by_key(|habit| shared::conf::digest(&format!("{seed}{habit}")).0);
+    habits.sort_by_key(|habit| model::conf::digest(&format!("{seed}{habit}")).0);
     tell_on(with_git(), |_, shop| {
         shop.build(1, "docker", "plain")?;
         shop.sh(1, "docker tag localhost/shop localhost/plain")?;

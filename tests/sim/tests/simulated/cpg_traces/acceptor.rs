@@ -1,4 +1,4 @@
-//! Checks whether the corosync model (`sim::cpg`) can deliver exactly the events of a recorded trace.
+//! Checks whether the corosync model (`sim::world::cpg`) can deliver exactly the events of a recorded trace.
 //!
 //! The trace fixes the host faults, the sent messages and the rings. The search covers corosync's choices: which item
 //! is ordered next, and how much of a broken ring each side still receives. It drives the model itself and adds no
@@ -9,8 +9,8 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use engine::{GroupMember, LeftReason};
-use shared::ids::NodeId;
-use sim::cpg::{Cpg, CpgEvent, Item};
+use model::ids::NodeId;
+use sim::world::cpg::{Cpg, CpgEvent, Item};
 
 use crate::cpg_traces::trace::{Number, Ring, Step, Trace, TraceEvent};
 

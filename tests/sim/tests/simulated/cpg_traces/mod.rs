@@ -8,8 +8,8 @@ mod trace;
 
 use acceptor::accept;
 use engine::{GroupMember, LeftReason};
-use shared::ids::NodeId;
-use sim::quorum::is_quorate;
+use model::ids::NodeId;
+use sim::world::quorum::is_quorate;
 use trace::{Ring, Step, Trace, TraceEvent};
 
 #[test]
@@ -223,7 +223,7 @@ fn ring_that_differs_between_members_is_refused() {
     refused(&trace, "n2 was told another number of the ring it shares");
 }
 
-/// Checks the assumptions of `sim::quorum` for every process in every trace.
+/// Checks the assumptions of `sim::world::quorum` for every process in every trace.
 #[test]
 fn quorum_notifications_follow_ring_order_and_match_the_model() {
     let mut words = 0;

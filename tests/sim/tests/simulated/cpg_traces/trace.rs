@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use engine::{GroupMember, LeftReason};
+use model::ids::NodeId;
 use serde_json::Value;
-use shared::ids::NodeId;
 
 /// Identifies a message by its sender (node and pid) and number.
 pub(crate) type Number = (GroupMember, u64);

@@ -4,9 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use model::conf::services::databases::Database;
 use node::databases::{beside, entries};
 use serde::{Deserialize, Serialize};
-use shared::conf::database::Database;
 
 use super::pgbackrest::Pgbackrest;
 use crate::databases::DriverResult;
@@ -95,7 +95,9 @@ impl Files {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             let note = self.archive_note(&name, "done");
             if name.len() == 24 && name.get(8..) < needed && note.exists() && self.is_cramped() {
-                [&path, &note].into_iter().try_for_each(|path| node::files::remove(path).map(drop).map_err(text))?;
+                [&path, &note]
+                    .into_iter()
+                    .try_for_each(|path| node::atomic_files::remove(path).map(drop).map_err(text))?;
             }
         }
         Ok(())
@@ -140,7 +142,7 @@ impl Pgbackrest {
             self.push(&path).await?;
             // The server may have deleted the file and its note.
             drop(std::fs::rename(files.archive_note(&name, "ready"), files.archive_note(&name, "done")));
-            node::files::remove(&path).map_err(text)?;
+            node::atomic_files::remove(&path).map_err(text)?;
             files.make_room().await?;
         }
         Ok(true)

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use management::setup::databases::backups::Writer;
+use model::ids::Time;
+use model::status::{RestorablePeriod, StoredBackup};
 use serde::Deserialize;
-use shared::ids::Time;
-use shared::status::{RestorablePeriod, StoredBackup};
 
 use super::records::{self, RestoreTestRecord};
 use crate::databases::DriverResult;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use engine::database::{Job, Role};
-use shared::ids::Time;
-use shared::status::{BackupFailure, BackupStatus};
+use model::ids::Time;
+use model::status::{BackupFailure, BackupStatus};
 use tokio::time::sleep;
 
 use super::catalog::Archive;

@@ -1,7 +1,7 @@
 //! Deletes the backups that `keep` no longer needs. pgBackRest alone would do that only after a backup has succeeded,
 //! which none does in a full repository, and it would count damaged backups.
 
-use shared::ids::Time;
+use model::ids::Time;
 
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;

@@ -2,7 +2,7 @@
 //! file may have waited for hours, while later commits went into the missing one.
 
 use management::formats::period::Clock;
-use shared::ids::Time;
+use model::ids::Time;
 
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;

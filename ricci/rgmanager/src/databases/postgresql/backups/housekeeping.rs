@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use management::setup::databases::backups::Writer;
+use model::conf::services::databases::Database;
 use node::secrets::Secrets;
-use shared::conf::database::Database;
 use tokio::time::sleep;
 
 use super::pgbackrest::Pgbackrest;

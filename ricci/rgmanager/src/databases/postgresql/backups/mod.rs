@@ -1,8 +1,7 @@
-//! Backups and restores with pgBackRest (architecture.md#backups). rgmanager runs the `archivist` beside the primary;
-//! ricci does the `work` that procedures request. This file has what the driver does for them.
+//! Backups and restores with pgBackRest (architecture.md#backups). rgmanager runs the `scheduler` beside the primary;
+//! ricci does the `requests` that procedures request. This file has what the driver does for them.
 
 mod archiver_status;
-mod archivist;
 mod backlog;
 mod catalog;
 mod deputy;
@@ -15,23 +14,24 @@ mod pgbackrest;
 mod records;
 mod recovery;
 mod replay;
+mod requests;
+mod scheduler;
 mod scratch;
 mod verification;
-mod work;
 
 use std::io::Read as _;
 use std::path::Path;
 use std::time::Duration;
 
 use engine::database::Role;
+use model::conf::services::databases::Database;
+use model::ids::Time;
 use node::databases::entries;
-use shared::conf::database::Database;
-use shared::ids::Time;
 use tokio::task::JoinHandle;
 
-pub(super) use self::archivist::BackupScheduler;
 use self::pgbackrest::Pgbackrest;
-pub use self::work::{BackupRequest, BackupWork};
+pub use self::requests::{BackupRequest, BackupWork};
+pub(super) use self::scheduler::BackupScheduler;
 use super::files::{Files, word};
 use super::{Postgresql, history, settings};
 use crate::databases::DriverResult;
@@ -86,7 +86,9 @@ impl Files {
     pub(super) fn configure_backups(&self, ctx: &Context) -> DriverResult<()> {
         match Pgbackrest::new(self, &ctx.job.database, &ctx.surroundings.secrets, CONFIG) {
             Ok(program) => program.configure(),
-            Err(_) => node::files::remove(&self.run.join(CONFIG)).map(drop).map_err(crate::databases::folder::text),
+            Err(_) => {
+                node::atomic_files::remove(&self.run.join(CONFIG)).map(drop).map_err(crate::databases::folder::text)
+            }
         }
     }
 
@@ -130,7 +132,7 @@ impl Files {
         let histories = all.iter().rev().filter(|path| path.extension().is_some_and(|it| it == "history"));
         let mut skipped =
             histories.take_while(|path| self.account.read(path).is_some_and(|it| it == TAKEN || it.is_empty()));
-        skipped.try_for_each(|path| node::files::remove(path).map(drop).map_err(crate::databases::folder::text))
+        skipped.try_for_each(|path| node::atomic_files::remove(path).map(drop).map_err(crate::databases::folder::text))
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use shared::conf::backup::Backup;
+use model::conf::services::backups::Backup;
 
 use super::catalog::Archive;
 use super::pgbackrest::Pgbackrest;
@@ -14,7 +14,7 @@ use super::records::writer_lineage;
 use crate::databases::{DriverResult, folder};
 
 fn permit_name(backup: &Backup, data: &Path) -> String {
-    let repository = shared::conf::digest(&backup.repository.identity());
+    let repository = model::conf::digest(&backup.repository.identity());
     format!("may-archive-{repository}-{}", folder::lineage(data).unwrap_or_default())
 }
 

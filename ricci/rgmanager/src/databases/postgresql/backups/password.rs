@@ -4,9 +4,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use model::conf::services::databases::Database;
 use node::databases::beside;
 use postgres_protocol::escape::escape_literal;
-use shared::conf::database::Database;
 
 use crate::databases::postgresql::files::Files;
 use crate::databases::postgresql::{ANSWER_WAIT, Postgresql, open};
@@ -22,7 +22,7 @@ fn query(database: &Database) -> Option<String> {
 
 /// The first line of the note. A later password in cluster.conf ends the note.
 fn heading(database: &Database) -> String {
-    format!("{}\n", shared::conf::digest(database.attribute("user_password").unwrap_or_default()))
+    format!("{}\n", model::conf::digest(database.attribute("user_password").unwrap_or_default()))
 }
 
 /// Not beside the data, because an upgrade moves that.
@@ -32,7 +32,7 @@ fn release_note(database: &Database) -> PathBuf {
 
 /// The data leaves the cluster, and may return.
 pub(in crate::databases::postgresql) fn note_release(database: &Database) {
-    if let Err(why) = node::files::write_atomic(&release_note(database), heading(database).as_bytes(), 0o600) {
+    if let Err(why) = node::atomic_files::write_atomic(&release_note(database), heading(database).as_bytes(), 0o600) {
         tracing::warn!("database {}: {why}", database.name);
     }
 }

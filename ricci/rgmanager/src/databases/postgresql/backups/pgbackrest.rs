@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use management::formats::commands;
+use model::conf::secrets::sealed::referred;
+use model::conf::services::backups::{Backup, Bucket, Storage};
+use model::conf::services::databases::Database;
 use node::secrets::Secrets;
-use shared::conf::backup::{Backup, Bucket, Storage};
-use shared::conf::database::Database;
-use shared::conf::sealed::referred;
 
 use super::catalog::Archive;
 use crate::databases::DriverResult;
@@ -161,7 +161,7 @@ impl Pgbackrest {
             let _ = writeln!(content, "{name}={value}");
         }
         let _ = writeln!(content, "[{}]\npg1-path={}", self.stanza, self.files.data());
-        node::files::create_folder(&self.files.run, 0o755).map_err(text)?;
+        node::atomic_files::create_folder(&self.files.run, 0o755).map_err(text)?;
         // The umask of ricci would lock out the account of the server.
         let open = |folder| std::fs::set_permissions(folder, std::fs::Permissions::from_mode(0o755));
         self.files.run.ancestors().take(2).try_for_each(open).map_err(text)?;
@@ -242,7 +242,7 @@ impl Pgbackrest {
 
     /// pgBackRest names its locks only after the stanza, so one repository would lock out another.
     fn lock_option(&self) -> String {
-        format!("--lock-path=/tmp/pgbackrest-{}", shared::conf::digest(&self.backup.repository.identity()))
+        format!("--lock-path=/tmp/pgbackrest-{}", model::conf::digest(&self.backup.repository.identity()))
     }
 
     /// Like `run_long`. pgBackRest cannot wait for its lock, which may be on the repository host.
@@ -328,7 +328,7 @@ impl Pgbackrest {
     async fn read(&self, options: &[&str]) -> DriverResult<Option<Archive>> {
         let Some(mut archive) = self.info().await? else { return Ok(None) };
         let (listed, files) = (super::now(), self.list(&archive, options).await?);
-        let mut archive = node::files::off_loop(move || archive.read_files(&files).map(|()| archive)).await?;
+        let mut archive = node::atomic_files::off_loop(move || archive.read_files(&files).map(|()| archive)).await?;
         // Each file takes a process and a connection, and the newest history is nearly always needed.
         let (id, newest) = (archive.id.clone(), archive.timelines.last().copied());
         let ahead = async {
@@ -363,7 +363,7 @@ impl Pgbackrest {
     /// Two processes that archive one file would write the same temporary file.
     pub(super) async fn lock_pushes(&self) -> DriverResult<std::fs::File> {
         let lock = std::fs::File::create(self.files.run.join("fill.lock")).map_err(text)?;
-        node::files::off_loop(move || lock.lock().map(|()| lock)).await.map_err(text)
+        node::atomic_files::off_loop(move || lock.lock().map(|()| lock)).await.map_err(text)
     }
 
     /// Archives the missing files that the history of `timeline` needs, as far as this copy has them and

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use management::setup::databases::backups::{Configuration, Writer};
+use model::ids::{NodeName, Time};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use shared::ids::{NodeName, Time};
 
 use super::archiver_status::ask_archiver;
 use super::catalog::Archive;

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use management::setup::databases::backups::{RestoreOptions, Writer};
+use model::conf::services::backups::ARCHIVE_SETTINGS;
+use model::conf::services::databases::Database;
+use model::ids::Time;
+use model::sentence;
+use model::sentence::Sentence;
 use node::databases::{MARK, beside};
 use serde::{Deserialize, Serialize};
-use shared::conf::backup::ARCHIVE_SETTINGS;
-use shared::conf::database::Database;
-use shared::ids::Time;
-use shared::sentence;
-use shared::sentence::Sentence;
 
 use super::catalog::{Archive, LocatedBackup, TimelinePath};
 use super::pgbackrest::Pgbackrest;

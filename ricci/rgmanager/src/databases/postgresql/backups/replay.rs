@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use management::formats::commands;
-use management::setup::databases::backups::words;
+use management::setup::databases::backups::state_text;
+use model::ids::Time;
+use model::sentence;
 use node::databases::entries;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
-use shared::ids::Time;
-use shared::sentence;
 
 use super::catalog::{Archive, TimelinePath};
 use super::recovery::Recovery;
@@ -91,7 +91,7 @@ impl Goal {
         };
         match self {
             Self::End => String::new(),
-            Self::Time(at_us) => line("recovery_target_time", words::exact_time(at_us).replace(" UTC", "+00")),
+            Self::Time(at_us) => line("recovery_target_time", state_text::exact_time(at_us).replace(" UTC", "+00")),
             Self::After(offset) => at(offset),
             Self::PauseBefore(offset) => {
                 at(offset) + "recovery_target_inclusive = off\nrecovery_target_action = shutdown\n"

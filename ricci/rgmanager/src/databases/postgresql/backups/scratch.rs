@@ -5,11 +5,11 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use management::setup::databases::words::bytes_text;
+use management::setup::databases::state_text::bytes_text;
+use model::status::OpenRestore;
 use node::databases::beside;
 use node::databases::postgresql::Layout;
 use serde::{Deserialize, Serialize};
-use shared::status::OpenRestore;
 use tokio::time::sleep;
 
 use crate::databases::folder::{self, RELEASED, RESTORED_SUFFIX, text};
@@ -92,7 +92,7 @@ impl Files {
     }
 
     fn try_lock(&self, purpose: ScratchPurpose) -> Option<File> {
-        node::files::create_folder(&self.run, 0o755).ok()?;
+        node::atomic_files::create_folder(&self.run, 0o755).ok()?;
         File::create(self.run.join(format!("{}.lock", purpose.suffix()))).ok().filter(|file| file.try_lock().is_ok())
     }
 

@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use model::conf::services::backups::Repository;
+use model::sentence;
+use model::status::RestoreTest;
 use node::databases::beside;
 use serde::{Deserialize, Serialize};
-use shared::conf::backup::Repository;
-use shared::sentence;
-use shared::status::RestoreTest;
 
 use super::now;
 use super::records::{RestoreTestRecord, VERDICT};

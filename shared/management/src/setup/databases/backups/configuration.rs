@@ -1,11 +1,12 @@
 //! The settings and access rules that a repository keeps for a restore on fresh nodes.
 
-use shared::conf::access;
-use shared::conf::database::{Database, SETTING};
-use shared::conf::edit::ResourceSpec;
-use shared::conf::secret::is_secret_setting;
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::conf::edit::ResourceSpec;
+use model::conf::secrets::masking::is_secret_setting;
+use model::conf::secrets::sealed;
+use model::conf::services::database_access;
+use model::conf::services::databases::{Database, SETTING};
+use model::sentence;
+use model::sentence::Sentence;
 
 use super::Configuration;
 use crate::setup::review::{Finding, warning};
@@ -13,7 +14,7 @@ use crate::setup::review::{Finding, warning};
 impl Configuration {
     pub fn of(database: &Database) -> Self {
         let is_plain = |(name, value): &(String, String)| {
-            let is_secret = is_secret_setting(name, value) || shared::conf::sealed::referred(value).is_some();
+            let is_secret = is_secret_setting(name, value) || sealed::referred(value).is_some();
             !is_secret || (name == "password_encryption" && ["md5", "scram-sha-256"].contains(&value.as_str()))
         };
         let (settings, omitted) = database.settings.clone().into_iter().partition(is_plain);
@@ -43,7 +44,7 @@ impl Configuration {
         };
         let settings =
             self.settings.iter().map(move |(name, value)| element(SETTING, &[("name", name), ("value", value)]));
-        settings.chain(self.access.iter().map(move |rule| element(access::ELEMENT, &[("rule", rule)])))
+        settings.chain(self.access.iter().map(move |rule| element(database_access::ELEMENT, &[("rule", rule)])))
     }
 
     pub(super) fn changes(&self) -> impl Iterator<Item = Sentence> {

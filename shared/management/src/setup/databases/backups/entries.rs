@@ -2,21 +2,24 @@
 
 use std::collections::BTreeMap;
 
+use model::conf::Document;
+use model::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
+use model::conf::secrets::sealed;
+use model::conf::services::backups::{
+    ARCHIVE_SETTINGS, Backup, PASSPHRASE, PREFIX, REPOSITORY, SECRET, Storage, TEST, switch,
+};
+use model::conf::services::databases::{self, Database, DatabaseKind};
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::conf::backup::{ARCHIVE_SETTINGS, Backup, PASSPHRASE, PREFIX, REPOSITORY, SECRET, Storage, TEST, switch};
-use shared::conf::database::{self, Database, DatabaseKind};
-use shared::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
-use shared::conf::model::{Conf, Service};
-use shared::conf::{Document, sealed};
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
 
 use super::{Configuration, RepositoryQuery};
 use crate::formats::period::{Clock, DAY_US, SECOND_US, age_us};
 use crate::formats::point_in_time;
 use crate::setup::databases::edits;
-use crate::setup::databases::wanted::{Invalid, bare, invalid};
+use crate::setup::databases::input::{Invalid, bare, invalid};
 use crate::wire::servers::plain_name;
 
 /// The backups of a database. An empty value stays as it is, or gets its default. It has no `Debug`, because of
@@ -244,7 +247,7 @@ impl Setup {
 fn change(document: &Document, name: &ServiceName, change: impl FnOnce(&mut ResourceSpec)) -> Vec<Edit> {
     let present = ServiceSpec::read(document, name).map(|service| service.resources).unwrap_or_default();
     let mut resources = present.clone();
-    resources.iter_mut().find(|child| child.kind == database::ELEMENT).map(change);
+    resources.iter_mut().find(|child| child.kind == databases::ELEMENT).map(change);
     if resources == present {
         return Vec::new();
     }

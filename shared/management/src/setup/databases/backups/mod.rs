@@ -4,8 +4,8 @@
 mod configuration;
 mod entries;
 mod review;
+pub mod state_text;
 mod wire;
-pub mod words;
 
 pub use entries::{BackupEntries, RestoreEntries, Setup, edit, find, removal, restore_edit};
 pub use review::{RepositoryReport, RestoreContext, RestoreReview, other_writer, review_restore, review_setup};

@@ -1,15 +1,15 @@
 //! What setting up backups, or a restore, would do with the nodes and the repository as they are. Asks no node.
 
+use model::conf::services::backups::{Backup, PASSPHRASE, Storage};
+use model::conf::services::databases::Database;
+use model::ids::{NodeName, Time};
+use model::sentence;
+use model::sentence::{Sentence, Text};
+use model::status::RestorablePeriod;
 use schemars::JsonSchema;
 use serde::Serialize;
-use shared::conf::backup::{Backup, PASSPHRASE, Storage};
-use shared::conf::database::Database;
-use shared::ids::{NodeName, Time};
-use shared::sentence;
-use shared::sentence::{Sentence, Text};
-use shared::status::RestorablePeriod;
 
-use super::{Catalog, Configuration, RepositoryFacts, RestoreOptions, Setup, Writer, words};
+use super::{Catalog, Configuration, RepositoryFacts, RestoreOptions, Setup, Writer, state_text};
 use crate::setup::databases::findings::RESERVE_BYTES;
 use crate::setup::review::{Finding, Review, error, grouped, sorted, unchecked, warning};
 use crate::setup::storage::size_text;
@@ -213,8 +213,8 @@ pub fn review_setup(
 
 fn of_target(restoring: RestoreContext<'_>, catalog: &Catalog, now: Time) -> Option<Finding> {
     let (target_us, last) = (restoring.target_us?, catalog.periods.last()?);
-    let (at, time) = (Time(target_us / 1000), words::exact_time(target_us));
-    let possible = sentence!("Choose one of these times: {periods}.", periods = words::periods(&catalog.periods));
+    let (at, time) = (Time(target_us / 1000), state_text::exact_time(target_us));
+    let possible = sentence!("Choose one of these times: {periods}.", periods = state_text::periods(&catalog.periods));
     // The repository has whole seconds.
     let covers = |all: &[RestorablePeriod]| all.iter().any(|it| (it.from..it.until.plus_ms(1000)).contains(&at));
     if at > now {
@@ -224,7 +224,7 @@ fn of_target(restoring: RestoreContext<'_>, catalog: &Catalog, now: Time) -> Opt
     } else if covers(&catalog.archived_periods) {
         Some(hole_warning(restoring, catalog))
     } else if at > last.until {
-        let text = sentence!("The archive ends at {until}", until = words::time(last.until));
+        let text = sentence!("The archive ends at {until}", until = state_text::time(last.until));
         let remedy = sentence!("The restore fails unless the archive has a later commit. Otherwise enter latest.");
         (!restoring.is_archiving || catalog.has_hole).then(|| warning(text, remedy))
     } else {
@@ -239,7 +239,7 @@ fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
     let ends_at_hole = |until| !archived.is_empty() && archived.iter().all(|it| it.until != until);
     let mut ends = catalog.periods.iter().filter(|period| period.from < period.until).map(|period| period.until);
     let until = ends.find(|&until| target.0 / 1000 == until.0 / 1000 && target <= until && ends_at_hole(until))?;
-    let time = words::exact_time(until.plus_ms(1).0.saturating_mul(1000));
+    let time = state_text::exact_time(until.plus_ms(1).0.saturating_mul(1000));
     Some(warning(
         sentence!("The last commit before the hole in the archive is later in this second"),
         sentence!("To include it, enter {time}.", time),
@@ -247,7 +247,7 @@ fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
 }
 
 fn hole_warning(restoring: RestoreContext<'_>, catalog: &Catalog) -> Finding {
-    let (name, periods) = (&restoring.database.name, words::periods(&catalog.periods));
+    let (name, periods) = (&restoring.database.name, state_text::periods(&catalog.periods));
     let remedy = sentence!("The commits after the hole are left out. These times can be restored: {periods}.", periods);
     warning(sentence!("The archive of {name} has a hole", name), remedy)
 }
@@ -335,11 +335,13 @@ pub fn review_restore(restoring: RestoreContext<'_>, reports: &[RepositoryReport
     if let Some((node, own)) = first.filter(|(_, own)| own.program.is_some() && own.failure.is_none()) {
         findings.extend(of_catalog(restoring, reports, own));
         periods = own.catalog.as_ref().map(|catalog| catalog.periods.clone()).unwrap_or_default();
-        let (name, target, directory) = (&database.name, words::target(target_us), &own.directory);
+        let (name, target, directory) = (&database.name, state_text::target(target_us), &own.directory);
         changes.push(sentence!("Restore {name} up to {target} into a new folder on {node}", name, target, node));
         if let Some(stay_s) = options.stay_s {
-            changes
-                .push(sentence!("Keep it readable on a local socket for {time}", time = words::minutes(stay_s / 60)));
+            changes.push(sentence!(
+                "Keep it readable on a local socket for {time}",
+                time = state_text::minutes(stay_s / 60)
+            ));
         } else if is_test {
             changes.push(sentence!("Start a server on it without a network, query it, and delete the folder"));
         } else {

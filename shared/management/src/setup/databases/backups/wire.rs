@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use model::ids::Time;
+use model::sentence::Text;
+use model::status::{RestorablePeriod, StoredBackup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shared::ids::Time;
-use shared::sentence::Text;
-use shared::status::{RestorablePeriod, StoredBackup};
 
 /// A repository of a database. It has no `Debug`, because it can contain a secret key.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

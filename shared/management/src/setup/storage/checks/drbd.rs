@@ -7,9 +7,9 @@ use super::{Finding, check_hostnames, error, missing, missing_module};
 use crate::setup::storage::drbd::{Condition, is_name};
 use crate::setup::storage::facts::StorageByNode;
 use crate::setup::storage::{FileSystem, NewDrbd, NodeStorage};
-use shared::conf::model::Conf;
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
+use model::conf::types::Conf;
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
 
 pub(super) fn check_new(new: &NewDrbd, known: &StorageByNode<'_>, conf: &Conf) -> Vec<Finding> {
     let mut findings = check_settings(new, conf);

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use super::{Finding, error, missing, missing_module};
 use crate::setup::storage::{FileSystem, NodeStorage};
-use shared::conf::model::{Conf, Resource};
-use shared::ids::{NodeName, ServiceName};
-use shared::sentence;
-use shared::tree::start_order;
+use model::conf::services::start_order::start_order;
+use model::conf::types::{Conf, Resource};
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
 
 /// The node must see the disk exactly once, and must not use it.
 pub(super) fn check_disk(node: &NodeName, storage: &NodeStorage, id: &str) -> Option<Finding> {

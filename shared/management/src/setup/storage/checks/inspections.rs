@@ -3,8 +3,8 @@
 use super::{Finding, error, warning};
 use crate::setup::storage::{Inspection, InspectionRequest, MountPoint, Plan, ReceivedInspection};
 use crate::wire::api::CLOCK_APART_MS;
-use shared::ids::NodeName;
-use shared::sentence;
+use model::ids::NodeName;
+use model::sentence;
 
 /// The stop timeout of the file system agent. If iSCSI holds I/O back for longer, the stop fails.
 const STOP_TIMEOUT_S: u64 = 60;

@@ -2,8 +2,8 @@
 
 use super::{Finding, error};
 use crate::setup::storage::NodeStorage;
-use shared::ids::NodeName;
-use shared::sentence;
+use model::ids::NodeName;
+use model::sentence;
 
 /// Without multipath, LVM sees each disk twice and ignores it.
 pub(super) fn check_portal(node: &NodeName, storage: &NodeStorage, portal: &str, target: &str) -> Option<Finding> {

@@ -12,11 +12,11 @@ use super::facts::StorageByNode;
 use super::{NodeFacts, NodeStorage, Plan, edits};
 use crate::setup::review::{self, Finding};
 use crate::wire::severity::Severity;
-use shared::conf::model::Conf;
-use shared::conf::{self, LoadedConf};
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::{Sentence, Text};
+use model::conf::types::Conf;
+use model::conf::{self, LoadedConf};
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::{Sentence, Text};
 
 pub(crate) use drbd::{check_drbd_node, check_mount_point};
 pub use inspections::check_inspections;

@@ -3,8 +3,8 @@
 use super::*;
 use crate::setup::storage::drbd::{Condition, Resource};
 use crate::setup::storage::{Disk, FileSystem, NewDrbd, Session, Step, Volume, VolumeGroup, stages};
-use shared::agents::programs::Platform;
-use shared::ids::ServiceName;
+use model::agents::programs::Platform;
+use model::ids::ServiceName;
 
 const CONF: &str = r#"<cluster name="c" config_version="1"><clusternodes>
 <clusternode name="node1" nodeid="1"><fence><method name="m"><device name="f"/></method></fence></clusternode>

@@ -6,9 +6,9 @@ use super::file_system::{
 use super::{Finding, check_hostnames, error, missing, warning};
 use crate::setup::storage::facts::StorageByNode;
 use crate::setup::storage::{FileSystem, NodeStorage, Plan, size_text};
-use shared::conf::model::Conf;
-use shared::ids::NodeName;
-use shared::sentence;
+use model::conf::types::Conf;
+use model::ids::NodeName;
+use model::sentence;
 
 /// The limit of mkfs.gfs2(8).
 const CLUSTER_NAME_BYTES_MAX: usize = 32;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::setup::storage::facts::StorageByNode;
 use crate::setup::storage::{NewDrbd, NodeStorage};
-use shared::ids::NodeName;
+use model::ids::NodeName;
 
 /// By convention, DRBD uses TCP ports from this one upwards.
 const FIRST_PORT: u16 = 7788;

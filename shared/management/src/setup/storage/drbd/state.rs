@@ -6,9 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::setup::storage::size_text;
-use shared::conf::Document;
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::conf::Document;
+use model::sentence;
+use model::sentence::Sentence;
 
 /// A DRBD resource on one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -7,12 +7,12 @@ use super::{Finding, error, missing, missing_module, warning};
 use crate::setup::storage::facts::StorageByNode;
 use crate::setup::storage::sbd::{NAME, NewSbd, NodeSbd, SIZE_BYTES_MIN, SLOT_NAME_MAX, SbdDisk, msgwait_s};
 use crate::setup::storage::{NodeFacts, NodeStorage};
-use shared::agents::sbd::{AGENT, SbdUse};
-use shared::conf::model::Conf;
-use shared::conf::watchdog::ITCO;
-use shared::ids::NodeName;
-use shared::sentence;
-use shared::sentence::Sentence;
+use model::agents::sbd::{AGENT, SbdUse};
+use model::conf::cluster::watchdog::ITCO;
+use model::conf::types::Conf;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Sentence;
 
 /// From the default of sbd to the longest timeout that common watchdogs accept.
 const TIMEOUTS_S: std::ops::RangeInclusive<u64> = 5..=120;
@@ -63,7 +63,7 @@ fn check_settings(new: &NewSbd, conf: &Conf) -> Vec<Finding> {
             sentence!("Enter {least} to {most} seconds.", least = *TIMEOUTS_S.start(), most = *TIMEOUTS_S.end()),
         );
     }
-    if shared::agents::sbd::has_other_watchdog_user(conf) {
+    if model::agents::sbd::has_other_watchdog_user(conf) {
         refuse(
             sentence!("SBD needs the watchdog, but rgmanager uses it"),
             sentence!("Remove the watchdog from the fence methods and from the settings of rgmanager first."),
@@ -247,7 +247,7 @@ fn check_timeouts(path: &str, disk: &SbdDisk, first: &SbdDisk, used: &SbdUse<'_>
             device = used.device,
             msgwait
         );
-        let least = msgwait.saturating_add(shared::agents::sbd::MARGIN_S);
+        let least = msgwait.saturating_add(model::agents::sbd::MARGIN_S);
         (text, sentence!("Set power_timeout of the fence device to {least}.", least))
     } else {
         return None;

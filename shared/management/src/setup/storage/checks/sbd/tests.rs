@@ -4,8 +4,8 @@ use super::*;
 use crate::setup::storage::sbd::{CONTENT, Slot};
 use crate::setup::storage::{Disk, Plan, Step, check, check_edits, compare, edits, stages};
 use crate::wire::severity::Severity;
-use shared::conf::edit::apply_all;
-use shared::conf::load;
+use model::conf::edit::apply_all;
+use model::conf::load;
 
 const CONF: &str = r#"<cluster name="c" config_version="1"><cman two_node="1" expected_votes="1"/><clusternodes>
 <clusternode name="node1" nodeid="1"/><clusternode name="node2" nodeid="2"/></clusternodes></cluster>"#;

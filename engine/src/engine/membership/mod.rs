@@ -1,0 +1,10 @@
+//! This node as a member of the group: joining and leaving, the ring, and quorum.
+
+mod joining;
+mod leaving;
+mod merging;
+pub(crate) mod progress;
+mod quorum;
+mod releases;
+pub(super) mod ring;
+mod votes;

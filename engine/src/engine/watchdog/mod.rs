@@ -1,0 +1,6 @@
+//! Watchdog fencing on this node: its own lease, and its countdowns for lost nodes.
+
+mod countdown;
+mod lease;
+mod long_lease;
+pub(super) mod timers;

@@ -1,0 +1,8 @@
+//! Accounts: login, sessions, second factors, and what each user may do.
+
+pub mod access;
+pub mod factors;
+pub mod login;
+mod operators;
+mod sessions;
+pub mod users;

@@ -1,0 +1,7 @@
+//! Changes to cluster.conf: saving a version, drafts, secrets, and deleting an object that is in use.
+
+pub mod conf;
+pub(super) mod conf_cache;
+pub mod detach;
+pub mod drafts;
+pub mod secrets;

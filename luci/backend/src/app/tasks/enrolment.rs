@@ -1,0 +1,157 @@
+//! The steps of a task that change luci's own records of nodes and clusters: fetch a certificate, pair, and add a
+//! cluster that is running.
+
+use management::wire::api::NodeReport;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Text;
+use procedures::Registration;
+
+use crate::app::configuration::conf;
+use crate::app::{App, AppError};
+use crate::clock;
+use crate::repo::clusters::ClusterState;
+use crate::repo::configuration::versions::{ConfOrigin, StoredConf};
+use crate::repo::nodes::{NewNode, Node};
+use crate::repo::tasks::Task;
+use crate::ricci_client::RicciError;
+use crate::tls::spoken_fingerprint;
+
+/// `nodes`: the node of the step, or all nodes of the task.
+pub(super) async fn register(app: &App, task: &Task, nodes: &[Node], what: Registration) -> Result<Text, AppError> {
+    let (node, others) =
+        nodes.split_first().ok_or_else(|| AppError::Conflict("this node was removed from luci".into()))?;
+    match what {
+        Registration::Contact => return contact(app, node).await,
+        Registration::Pair => return pair(app, task, node).await,
+        Registration::Adopt => return Box::pin(adopt(app, task, node, others)).await,
+        Registration::Unpair => app.clients.paired(node)?.call(calls::UNPAIR, &()).await?,
+        Registration::CheckName(name) => {
+            if app.repo.cluster_by_name(&name).await?.is_some() {
+                return Err(AppError::Conflict(sentence!("luci already manages a cluster named {name}", name).into()));
+            }
+        }
+    }
+    Ok(Text::default())
+}
+
+async fn contact(app: &App, node: &Node) -> Result<Text, AppError> {
+    let (alive, fingerprint) = app.clients.look(&node.name, &node.host, node.port).await?;
+    // A paired node keeps its pinned certificate; a different one must be reviewed and confirmed first.
+    if node.fingerprint.as_ref() != Some(&fingerprint) {
+        app.repo.set_fingerprint(node.id, &fingerprint).await?;
+    }
+    Ok(sentence!(
+        "ricci {version}; certificate {fingerprint}",
+        version = alive.version,
+        fingerprint = spoken_fingerprint(&fingerprint)
+    )
+    .into())
+}
+
+async fn pair(app: &App, task: &Task, node: &Node) -> Result<Text, AppError> {
+    let ricci = app.clients.of(node)?;
+    // The credential may have been consumed just before luci was killed.
+    let report = match ricci.call(calls::NODE, &()).await {
+        Ok(report) => report,
+        Err(RicciError::Problem { .. }) => {
+            let secret = app.secrets.of(&task.id, node.id).ok_or_else(|| {
+                AppError::Conflict(sentence!("luci was restarted and does not store passwords; enter the password or a token for {node} again", node = node.name).into())
+            })?;
+            ricci.call(calls::PAIR, &secret.request("luci")).await?;
+            ricci.call(calls::NODE, &()).await?
+        }
+        Err(error) => return Err(error.into()),
+    };
+    refuse_other_cluster(app, task, node, &report).await?;
+    app.repo.set_paired(node.id, clock::now_ms()).await?;
+    app.repo.store_report(node.id, &report, clock::now_ms()).await?;
+    if let Some(cluster) = task.cluster_id {
+        app.watchers.nudge(cluster);
+    }
+    if task.cluster_id.is_some() && report.other_cluster.is_some() {
+        return Ok(sentence!(
+            "paired with {hostname}. The default configuration of its corosync package will be replaced",
+            hostname = report.hostname
+        )
+        .into());
+    }
+    Ok(sentence!("paired with {hostname}", hostname = report.hostname).into())
+}
+
+/// Rejects a node that is running in another cluster.
+async fn refuse_other_cluster(app: &App, task: &Task, node: &Node, report: &NodeReport) -> Result<(), AppError> {
+    let Some(cluster) = task.cluster_id else { return Ok(()) };
+    let own = app.repo.cluster(cluster).await?.map(|cluster| cluster.name);
+    if let Some(obstacle) = report.other_cluster.as_ref().and_then(|other| other.lasting_obstacle(node.name.as_str())) {
+        return Err(AppError::Conflict(obstacle.into()));
+    }
+    let packaged = report.other_cluster.as_ref().is_some_and(|other| other.packaged);
+    let running = report.rgmanager.running || (report.corosync.running && !packaged);
+    match (&report.conf, &report.other_cluster) {
+        (_, Some(other)) if !packaged => Err(AppError::Conflict(sentence!("{node} already belongs to the corosync cluster {cluster} (members: {members}). Remove it from that cluster first, or choose \
+             another node", node = node.name, cluster = other.name, members = other.members.join(", ")).into())),
+        (Some(conf), _) if Some(&conf.cluster) != own.as_ref() && running => Err(AppError::Conflict(sentence!("{node} already belongs to cluster {cluster}; remove it from that cluster first, or add that cluster with “Add \
+                    existing”", node = node.name, cluster = conf.cluster).into())),
+        _ => Ok(()),
+    }
+}
+
+/// Imports the cluster that a node belongs to. `paired`: other nodes of it that luci already knows.
+async fn adopt(app: &App, task: &Task, node: &Node, paired: &[Node]) -> Result<Text, AppError> {
+    let ricci = app.clients.paired(node)?;
+    let document = ricci.call(calls::CONF, &()).await?;
+    let report = ricci.call(calls::NODE, &()).await?;
+    let (cluster_name, names) = conf::cluster_and_nodes(&document.text)?;
+    let id = match node.cluster {
+        Some(id) => id,
+        None => app.repo.add_cluster(&cluster_name, ClusterState::Managed).await?.ok_or_else(|| {
+            AppError::Conflict(sentence!("luci already manages a cluster named {cluster_name}", cluster_name).into())
+        })?,
+    };
+    let own = own_name(&report, node, &names);
+    app.repo.set_node_cluster(node.id, id, &own).await?;
+    for other in paired {
+        app.repo.set_node_cluster(other.id, id, &other.name).await?;
+    }
+    for name in names.iter().filter(|name| **name != own) {
+        let other = NewNode { name: name.clone(), host: name.to_string(), port: management::wire::api::PORT };
+        // No effect if an earlier attempt added the node.
+        app.repo.add_node(Some(id), &other).await?;
+    }
+    let conf = StoredConf {
+        version: document.version,
+        digest: document.digest,
+        text: document.text,
+        author: None,
+        message: sentence!("read from {own} when the cluster was added", own).into(),
+        origin: ConfOrigin::Node,
+        at: clock::now_ms(),
+        accepted: true,
+    };
+    app.repo.store_conf(id, &conf).await?;
+    app.repo.set_task_cluster(&task.id, id).await?;
+    app.watchers.start(id).await?;
+    app.watchers.nudge(id);
+    let rest = names.len().saturating_sub(1 + paired.len());
+    Ok(match rest {
+        0 => sentence!("cluster {cluster_name} added", cluster_name).into(),
+        _ => {
+            sentence!("cluster {cluster_name} added; nodes still to pair on the Nodes page: {rest}", cluster_name, rest)
+                .into()
+        }
+    })
+}
+
+/// Finds this node's name in the configuration.
+fn own_name(report: &NodeReport, node: &Node, names: &[NodeName]) -> NodeName {
+    let short = |name: &str| name.split('.').next().unwrap_or(name).to_owned();
+    names
+        .iter()
+        .find(|name| name.as_str() == report.hostname)
+        .or_else(|| names.iter().find(|name| **name == node.name))
+        .or_else(|| names.iter().find(|name| name.as_str() == node.host))
+        .or_else(|| names.iter().find(|name| short(name.as_str()) == short(&report.hostname)))
+        .cloned()
+        .unwrap_or_else(|| node.name.clone())
+}

@@ -1,0 +1,5 @@
+//! The tables of checks, drills and problems.
+
+pub mod checks;
+pub mod drills;
+pub mod problems;

@@ -1,0 +1,324 @@
+//! Versions of the configuration: list, comparison, restoration, and editing cluster.conf as text.
+
+use axum::extract::{Path, Query, State};
+use axum::response::IntoResponse;
+use backend::app::configuration::conf::ChangeOutcome;
+use backend::app::{App, AppError, Principal};
+use backend::repo::accounts::users;
+use backend::repo::clusters::Cluster;
+use backend::repo::configuration::versions::StoredConf;
+use management::formats::secret_marks;
+use model::conf::changes::delta::{Delta, ServiceChange, ServiceDelta};
+use model::conf::changes::diff::diff;
+use model::conf::secrets::masking;
+use model::ids::{ConfVersion, DomainName, ResourceName};
+use model::sentence;
+use model::sentence::Text;
+use serde::Deserialize;
+use views::components::confirm::ConfirmPage;
+use views::components::form_errors::FormErrors;
+use views::configuration::drafts::RolloutPanel;
+use views::configuration::versions::{ConfigurePage, FindingLine, TextPage, VersionLine, VersionPage};
+use views::layout::header::HeadPanel;
+
+use super::conf::{changed, frame, known};
+use super::versions_panel::diff_rows;
+use crate::http::layout::error::PageError;
+use crate::http::layout::forms::Fields;
+use crate::http::layout::page::{Page, at, cluster_shell, form_errors, go, render, render_refused, snapshot};
+use crate::http::lists::panels::moves_panel;
+use crate::http::session::PostedForm;
+
+/// A confirmation counts the further ones.
+const CHANGES_SHOWN: usize = 8;
+
+async fn configure_page(app: &App, who: Principal, name: &str) -> Result<ConfigurePage, PageError> {
+    let mut known = known(app, &who, name).await?;
+    let differences = app.agent_differences(&known.cluster, &model::conf::load(&known.stored.text)).await?;
+    known.findings.extend(differences.iter().map(FindingLine::new));
+    let versions = app.repo.confs(known.cluster.id).await?;
+    let lines = versions.iter().map(|conf| VersionLine::new(conf, conf.digest == known.stored.digest)).collect();
+    let (shell, head) = frame(app, who, &known.cluster, "configure").await?;
+    let base = known.base();
+    Ok(ConfigurePage {
+        shell,
+        head,
+        cluster: known.cluster.name,
+        versions: lines,
+        findings: known.findings,
+        base,
+        keep_days: app.keep_days,
+    })
+}
+
+pub(in crate::http) async fn configure(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
+    match configure_page(&app, who.clone(), &cluster.name).await {
+        // An invalid file can still be corrected as text.
+        Err(PageError::App(AppError::Conflict(_))) => text_form(State(app), who, cluster).await,
+        page => render(&page?),
+    }
+}
+
+fn words(old: &str, new: &str) -> Vec<Text> {
+    match (model::conf::load_view(old), model::conf::load_view(new)) {
+        (Some(old), Some(new)) => diff(&old, &new).into_iter().map(|change| change.sentence.into()).collect(),
+        _ => Vec::new(),
+    }
+}
+
+async fn stored(app: &App, cluster: &Cluster, version: u64) -> Result<StoredConf, AppError> {
+    let found = app.repo.conf(cluster.id, ConfVersion(version)).await?;
+    found.ok_or_else(|| AppError::NoSuch { what: "version", name: version.to_string() })
+}
+
+/// The failover domains that a version has changed.
+async fn changed_domains(app: &App, cluster: &Cluster, conf: &StoredConf) -> Result<Vec<DomainName>, AppError> {
+    let before = app.repo.conf(cluster.id, ConfVersion(conf.version.0.saturating_sub(1))).await?;
+    let both = before.and_then(|before| model::conf::load_view(&before.text).zip(model::conf::load_view(&conf.text)));
+    Ok(both.map(|(old, new)| Delta::between(&old, &new).domains).unwrap_or_default())
+}
+
+async fn version_page(
+    app: &App,
+    who: Principal,
+    cluster: &Cluster,
+    from: Option<StoredConf>,
+    to: StoredConf,
+) -> Result<VersionPage, PageError> {
+    let newest = app.repo.newest_conf(cluster.id).await?;
+    let current = newest.as_ref().is_some_and(|newest| newest.digest == to.digest);
+    let parse = |text: &str| model::conf::Document::parse(text).0;
+    let restoring = newest.as_ref().filter(|_| !current && who.may(users::Role::Administrator));
+    let commands =
+        restoring.map(|newest| management::formats::commands::of_change(&parse(&newest.text), &parse(&to.text)));
+    let base = newest.map_or_else(String::new, |newest| newest.version.to_string());
+    let snapshot = snapshot(app, cluster);
+    let rollout = RolloutPanel::new(to.version, &snapshot);
+    let domains = if current { changed_domains(app, cluster, &to).await? } else { Vec::new() };
+    let domain = if let [only] = domains.as_slice() { only.as_str() } else { "" };
+    let moves = if domains.is_empty() { None } else { Some(moves_panel(app, &who, cluster, domain).await?) };
+    let panels = format!("head,rollout,moves&version={}&domain={}", to.version, backend::url::part(domain));
+    let head = HeadPanel::new(&cluster.name, &snapshot, &who);
+    let shell = cluster_shell(app, who, cluster, "configure", &panels).await?;
+    let (rows, words, text) = match &from {
+        Some(from) => (diff_rows(&from.text, &to.text), words(&from.text, &to.text), None),
+        None => (Vec::new(), Vec::new(), Some(masking::mask_text(&to.text))),
+    };
+    Ok(VersionPage {
+        errors: FormErrors::default(),
+        shell,
+        head,
+        cluster: cluster.name.clone(),
+        heading: match &from {
+            Some(from) => sentence!("From version {from} to {to}", from = from.version, to = to.version).into(),
+            None => sentence!("Version {version}", version = to.version).into(),
+        },
+        from: from.map_or_else(String::new, |from| from.version.to_string()),
+        to: VersionLine::new(&(&to).into(), current),
+        words,
+        rows,
+        commands: commands.unwrap_or_default(),
+        text,
+        rollout,
+        moves,
+        base,
+    })
+}
+
+pub(in crate::http) async fn version(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Path((_, version)): Path<(String, u64)>,
+) -> Page {
+    let to = stored(&app, &cluster, version).await?;
+    render(&version_page(&app, who, &cluster, None, to).await?)
+}
+
+#[derive(Debug, Deserialize)]
+pub(in crate::http) struct Pair {
+    from: u64,
+    to: u64,
+}
+
+pub(in crate::http) async fn compare(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Query(pair): Query<Pair>,
+) -> Page {
+    let from = stored(&app, &cluster, pair.from).await?;
+    let to = stored(&app, &cluster, pair.to).await?;
+    render(&version_page(&app, who, &cluster, Some(from), to).await?)
+}
+
+/// What a version would do to the services.
+async fn effect(app: &App, cluster: &Cluster, now: &StoredConf, next: &StoredConf) -> Result<Vec<Text>, AppError> {
+    let Some((old, new)) = model::conf::load_view(&now.text).zip(model::conf::load_view(&next.text)) else {
+        return Ok(Vec::new());
+    };
+    let of_service = |delta: &ServiceDelta| {
+        let service = delta.name.bare();
+        let names = |names: &[ResourceName]| Vec::from_iter(names.iter().map(ToString::to_string)).join(", ");
+        let (stop, start) = (names(&delta.tree.stop), names(&delta.tree.start));
+        Some(match delta.change {
+            ServiceChange::Removed => sentence!("{service} will stop and be removed.", service),
+            ServiceChange::Added { starts: true } => sentence!("{service} will start.", service),
+            ServiceChange::Changed if !stop.is_empty() => sentence!("{service} will stop {stop}.", service, stop),
+            ServiceChange::Changed if !start.is_empty() => sentence!("{service} will start {start}.", service, start),
+            ServiceChange::Added { .. } | ServiceChange::Changed => return None,
+        })
+    };
+    let mut effects: Vec<Text> =
+        Delta::between(&old, &new).services.iter().filter_map(of_service).map(Text::from).collect();
+    if app.disturbs(cluster, &next.text).await? {
+        effects.push("Running services can stop or move. You see the prediction before this is applied.".into());
+    } else if effects.is_empty() {
+        effects.push("Nothing restarts.".into());
+    }
+    Ok(effects)
+}
+
+/// Asks before an earlier version is restored. For the previous one, that undoes the last change.
+pub(in crate::http) async fn confirm_bring_back(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Path((_, version)): Path<(String, u64)>,
+) -> Page {
+    let (old, now) = (stored(&app, &cluster, version).await?, app.current_conf(&cluster).await?.stored);
+    let later = app.repo.confs(cluster.id).await?.into_iter().filter(|it| it.accepted && it.version > old.version);
+    let (heading, button, back) = match later.count() {
+        1 => (sentence!("Undo “{change}”?", change = now.message), sentence!("Undo"), at(&cluster, "")),
+        _ => (
+            sentence!("Restore version {version}?", version),
+            sentence!("Restore version {version}", version),
+            at(&cluster, "/configure"),
+        ),
+    };
+    let mut changes = words(&now.text, &old.text);
+    let more = changes.split_off(changes.len().min(CHANGES_SHOWN)).len();
+    changes.extend((more > 0).then(|| sentence!("{more} more changes", more).into()));
+    let mut paragraphs = vec![match changes.is_empty() {
+        true => "No effective changes.".into(),
+        false => sentence!("This changes: {changes}.", changes = Text::clauses(changes)).into(),
+    }];
+    paragraphs.extend(effect(&app, &cluster, &now, &old).await?);
+    let base = app.working_conf(&who, &cluster).await?.map(|working| working.version.to_string());
+    render(&ConfirmPage {
+        shell: cluster_shell(&app, who, &cluster, "configure", "").await?,
+        heading: heading.into(),
+        paragraphs,
+        action: at(&cluster, &format!("/configure/versions/{version}/bring-back")),
+        button: button.into(),
+        danger: false,
+        type_name: None,
+        base,
+        hidden: Vec::new(),
+        commands: Vec::new(),
+        back,
+        error: None,
+    })
+}
+
+pub(in crate::http) async fn bring_back(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, version)): Path<(String, u64)>,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
+    let text = stored(&app, &cluster, version).await?.text;
+    let message = sentence!("version {version} restored", version);
+    match app.change_text(&who, &cluster, fields.base()?, &message, text).await {
+        Ok(done) => saved(&app, &who, &cluster, sentence!("Version {version} restored", version), &done).await,
+        Err(error) => {
+            let errors = form_errors(error)?;
+            let to = stored(&app, &cluster, version).await?;
+            render_refused(&VersionPage { errors, ..version_page(&app, who, &cluster, None, to).await? })
+        }
+    }
+}
+
+/// Redirects after the whole file was replaced. A draft is reviewed first, because its changes can stop services.
+async fn saved(app: &App, who: &Principal, cluster: &Cluster, what: impl Into<Text>, done: &ChangeOutcome) -> Page {
+    if done.draft.is_some() {
+        let text = "Not applied yet. Check the effect on your services, then apply the changes";
+        return go(app, who, &at(cluster, "/draft"), "warn", text).await;
+    }
+    changed(app, who, &at(cluster, "/configure"), what, done).await
+}
+
+pub(in crate::http) async fn text_form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
+    let stored = app.working_conf(&who, &cluster).await?;
+    let stored =
+        stored.ok_or_else(|| AppError::Unreachable("the configuration of this cluster is not available yet".into()))?;
+    let findings = model::conf::load(&stored.text).findings.iter().map(FindingLine::new).collect();
+    let (shell, head) = frame(&app, who, &cluster, "configure").await?;
+    render(&TextPage {
+        shell,
+        head,
+        cluster: cluster.name,
+        text: secret_marks::mark(&stored.text),
+        message: String::new(),
+        findings,
+        base: stored.version.to_string(),
+        digest: model::conf::digest(&stored.text).to_string(),
+        errors: FormErrors::default(),
+    })
+}
+
+/// The text of the editor with its passwords. Refused if the draft has changed since the editor was opened: saving
+/// would undo that change.
+fn edited_text(fields: &Fields, edited: &str, before: Option<&StoredConf>) -> Result<String, AppError> {
+    let Some(before) = before else { return Ok(edited.to_owned()) };
+    let (opened, base) = (fields.text("digest"), fields.base()?.version);
+    // Another version is refused with the name of its author when the text is saved.
+    if base == before.version && !opened.is_empty() && opened != model::conf::digest(&before.text).0 {
+        let text = "your draft has changed since you opened this page; reload the page and try again";
+        return Err(AppError::Conflict(text.into()));
+    }
+    secret_marks::put_back(edited, &before.text).map_err(|error| AppError::field("text", error))
+}
+
+pub(in crate::http) async fn text(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
+    let base = fields.base()?;
+    let before = app.working_conf(&who, &cluster).await?;
+    // Browsers submit line breaks as CR LF.
+    let edited = fields.raw("text").replace("\r\n", "\n");
+    let message = fields.text("message").to_owned();
+    let done = match edited_text(&fields, &edited, before.as_ref()) {
+        Ok(text) => app.change_text(&who, &cluster, base, &message, text).await,
+        Err(error) => Err(error),
+    };
+    match done {
+        Ok(done) => saved(&app, &who, &cluster, "Configuration saved", &done).await,
+        Err(error) => {
+            let findings = match &error {
+                AppError::Findings(findings) => findings.iter().map(FindingLine::new).collect(),
+                _ => Vec::new(),
+            };
+            let errors = if findings.is_empty() {
+                form_errors(error)?
+            } else {
+                FormErrors(vec![("text".into(), "Not saved. Correct the errors below, then apply again.".into())])
+            };
+            let (shell, head) = frame(&app, who, &cluster, "configure").await?;
+            let page = TextPage {
+                shell,
+                head,
+                cluster: cluster.name,
+                text: edited,
+                message,
+                findings,
+                base: base.version.to_string(),
+                digest: fields.text("digest").to_owned(),
+                errors,
+            };
+            Ok(render_refused(&page)?.into_response())
+        }
+    }
+}

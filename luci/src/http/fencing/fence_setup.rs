@@ -1,0 +1,248 @@
+//! One form for the fencing of all nodes: what they are, their devices with one login,
+//! the watchdog behind them, and a test.
+
+use std::collections::BTreeMap;
+
+use axum::extract::{Query, State};
+use backend::app::clusters::setup::check_host_name;
+use backend::app::configuration::conf::CurrentConf;
+use backend::app::{App, AppError, FieldError, Principal};
+use backend::repo::clusters::Cluster;
+use management::setup::fencing::{self, PowerDevice};
+use management::setup::platforms::{NodePlatform, PLATFORMS, PlatformRow, add_defaults, proposal};
+use model::agents::sbd;
+use model::conf::cluster::watchdog;
+use model::conf::edit::{Attributes, Edit};
+use model::conf::secrets::masking::MASK;
+use model::conf::types::{Conf, Node};
+use model::sentence;
+use procedures::fence_tests::Depth;
+use serde::Deserialize;
+use views::components::form_errors::FormErrors;
+use views::fencing::fence_devices::setup::{BoardRow, FenceSetupPage, TEST, login_fields, options_of};
+
+use super::fenced_nodes::{self, has_no_device};
+use super::plugs_form::{PlugForm, power_agents};
+use crate::http::configuration::conf::{WorkingConf, frame, known};
+use crate::http::layout::error::PageError;
+use crate::http::layout::forms::Fields;
+use crate::http::layout::page::{Page, at, render};
+use crate::http::layout::submit::respond;
+use crate::http::session::PostedForm;
+
+fn unfenced(conf: &Conf) -> impl Iterator<Item = &Node> {
+    conf.nodes.iter().filter(|node| has_no_device(node))
+}
+
+/// sbd and rgmanager cannot use the same watchdog.
+fn is_watchdog_free(conf: &Conf) -> bool {
+    conf.fence_devices.iter().all(|device| ![watchdog::AGENT, sbd::AGENT].contains(&device.agent.as_str()))
+}
+
+fn address_field(node: &Node) -> String {
+    format!("address-{}", node.name)
+}
+
+/// The answer to "What are your nodes?".
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(in crate::http) struct Choice {
+    nodes: String,
+    agent: String,
+}
+
+impl Choice {
+    fn row(&self) -> Option<&'static PlatformRow> {
+        PLATFORMS.iter().find(|row| row.key == self.nodes)
+    }
+}
+
+fn names(conf: &Conf) -> Vec<model::ids::NodeName> {
+    unfenced(conf).map(|node| node.name.clone()).collect()
+}
+
+async fn page(
+    app: &App,
+    who: Principal,
+    cluster: &Cluster,
+    (choice, sent, plugs): (&Choice, Option<&Fields>, Option<PlugForm>),
+    errors: FormErrors,
+) -> Result<FenceSetupPage, PageError> {
+    let known = known(app, &who, &cluster.name).await?;
+    let (conf, hardware) = (&known.conf, app.fence_hardware(cluster).await?);
+    let row = |node: &Node| {
+        let (field, own) = (address_field(node), hardware.get(&node.name).and_then(|it| it.board.clone()));
+        let address = sent.map_or_else(|| own.clone().unwrap_or_default(), |fields| fields.text(&field).to_owned());
+        BoardRow { node: node.name.to_string(), is_own: own.as_ref() == Some(&address), field, address }
+    };
+    let lacking = hardware.iter().filter(|(_, it)| !it.has_watchdog).map(|(node, _)| node.as_str());
+    let without_watchdog = Vec::from_iter(lacking).join(", ");
+    let has_watchdogs = without_watchdog.is_empty() && hardware.len() == conf.nodes.len();
+    let text = |name: &str| sent.map(|fields| fields.text(name).to_owned()).unwrap_or_default();
+    let proposed = proposal(hardware.values());
+    let platform = choice.row().or(proposed.filter(|_| sent.is_none())).unwrap_or(&PLATFORMS[0]);
+    let plugs = match plugs {
+        None => PlugForm::new(app, cluster, (platform, &choice.agent), names(conf)).await?,
+        read => read,
+    };
+    let (places, lists_guests) = plugs.as_ref().map(|it| (it.places(), it.lists_guests())).unwrap_or_default();
+    let (agent, [mut login, options]) =
+        plugs.map_or_else(|| (text("agent"), login_fields(text)), |it| (it.agent, [it.login, it.options]));
+    for field in login.iter_mut().filter(|field| field.is_secret() && !text(&field.id()).is_empty()) {
+        MASK.clone_into(&mut field.value);
+    }
+    let problems = hardware.values().filter_map(|it| it.watchdog_problem.clone());
+    let watchdog_problems = problems.map(|[cause, remedy]| (cause.into(), remedy.into())).collect();
+    let installed =
+        if platform.platform == NodePlatform::Switch { power_agents(app, cluster).await? } else { Vec::new() };
+    let (shell, head) = frame(app, who, cluster, "fence-devices").await?;
+    Ok(FenceSetupPage {
+        root: at(cluster, ""),
+        base: known.base(),
+        platform,
+        proposed: proposed.map_or("", |row| row.key),
+        installed,
+        places,
+        lists_guests,
+        watchdog_problems,
+        agent,
+        login,
+        options,
+        boards: unfenced(conf).map(row).collect(),
+        watchdog: is_watchdog_free(conf).then(|| sent.map_or(has_watchdogs, |fields| fields.checked("watchdog"))),
+        needs_witness: watchdog::allows_two_quorums(conf),
+        without_watchdog,
+        power_cycle: (conf.services.is_empty() && shell.draft.is_none()).then(|| !text("power").is_empty()),
+        shell,
+        head,
+        errors,
+    })
+}
+
+pub(in crate::http) async fn form(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Query(choice): Query<Choice>,
+) -> Page {
+    render(&page(&app, who, &cluster, (&choice, None, None), FormErrors::default()).await?)
+}
+
+/// The attributes that all devices share.
+fn read_login(fields: &Fields, agent: &str, wrong: &mut Vec<FieldError>) -> Attributes {
+    let mut attributes: Attributes = fields.prefixed("a-").into_iter().filter(|(_, value)| !value.is_empty()).collect();
+    for name in ["username", "password"] {
+        if attributes.remove(name).is_none() {
+            wrong.push(FieldError::new(format!("a-{name}"), "enter the user name and the password of the boards"));
+        }
+    }
+    for name in attributes.keys().filter(|name| !options_of(agent).contains(&name.as_str())) {
+        wrong.push(FieldError::new(format!("a-{name}"), sentence!("{agent} has no option {name}", agent, name)));
+    }
+    if attributes.get("cipher").is_some_and(|cipher| cipher.parse::<u8>().is_err()) {
+        wrong.push(FieldError::new("a-cipher", "enter the number of a cipher suite, such as 3 or 17"));
+    }
+    attributes.insert("username".into(), fields.text("a-username").into());
+    attributes.insert("password".into(), fields.raw("a-password").into());
+    add_defaults(agent, &mut attributes);
+    attributes
+}
+
+fn check_addresses(fields: &Fields, conf: &Conf, wrong: &mut Vec<FieldError>) {
+    let mut owners = BTreeMap::new();
+    for node in unfenced(conf) {
+        let field = address_field(node);
+        let address = fields.text(&field);
+        if let Err(error) = check_host_name(&field, address) {
+            wrong.push(error);
+        } else if let Some(other) = owners.insert(address.to_lowercase(), &node.name) {
+            let text = sentence!("{other} has the same address; each node has a board of its own", other);
+            wrong.push(FieldError::new(field, text));
+        }
+    }
+}
+
+/// A board for each node that has no device.
+fn boards(conf: &Conf, fields: &Fields) -> Result<Vec<PowerDevice>, AppError> {
+    let agent = PLATFORMS[0].agents.iter().copied().find(|agent| *agent == fields.text("agent"));
+    let agent = agent.ok_or_else(|| AppError::field("agent", "choose the type of the boards"))?;
+    let mut wrong = Vec::new();
+    let login = read_login(fields, agent, &mut wrong);
+    check_addresses(fields, conf, &mut wrong);
+    if !wrong.is_empty() {
+        return Err(AppError::Invalid { fields: wrong });
+    }
+    let board = |node: &Node| {
+        let mut attributes = login.clone();
+        attributes.insert("ip".into(), fields.text(&address_field(node)).into());
+        PowerDevice::board(&node.name, agent, attributes)
+    };
+    Ok(unfenced(conf).map(board).collect())
+}
+
+/// The devices become the first method of their nodes, and the watchdog the last method of every node.
+fn edits(current: &CurrentConf, fields: &Fields, devices: &[PowerDevice]) -> Result<Vec<Edit>, AppError> {
+    let conf = current.loaded.conf.as_ref();
+    let conf = conf.ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
+    let watchdog = (fields.checked("watchdog") && is_watchdog_free(conf)).then(Attributes::new);
+    Ok(fencing::edits(&current.loaded.document, devices, watchdog.as_ref()))
+}
+
+/// Errors of the configuration are left to the change itself.
+async fn test_first(app: &App, working: &WorkingConf, devices: &[PowerDevice]) -> Result<(), AppError> {
+    let edits = fencing::edits(&working.document, devices, None);
+    let Ok(mut planned) = procedures::check_edits(&working.document.print(), &edits) else { return Ok(()) };
+    let new = names(&working.conf);
+    planned.nodes.retain(|node| new.contains(&node.name));
+    let problem = app.first_device_problem(&working.cluster, &planned.nodes).await;
+    problem.map_or(Ok(()), |text| Err(AppError::field(TEST, text)))
+}
+
+pub(in crate::http) async fn save(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, mut fields }: PostedForm,
+) -> Page {
+    let working = known(&app, &who, &cluster.name).await?;
+    let conf = &working.conf;
+    let choice = Choice { nodes: fields.text("nodes").to_owned(), agent: fields.text("agent").to_owned() };
+    let mut plugs =
+        PlugForm::new(&app, &cluster, (choice.row().unwrap_or(&PLATFORMS[0]), &choice.agent), names(conf)).await?;
+    let [of_boards, _] = login_fields(|_| String::new());
+    let login = plugs.as_ref().map_or(&of_boards, |form| &form.login);
+    let secrets = Vec::from_iter(login.iter().filter(|field| field.is_secret()).map(|field| field.id()));
+    let key = |id: &str| format!("{} {} {id}", cluster.name, choice.row().map_or("", |row| row.key));
+    for id in &secrets {
+        let typed = Some(fields.raw(id)).filter(|typed| !typed.is_empty() || !fields.checked("kept"));
+        let secret = app.keep_form_secret(&who, &key(id), typed);
+        fields.set(id, secret);
+    }
+    let devices = match &mut plugs {
+        Some(form) => Box::pin(form.read(&app, &cluster, &fields)).await.transpose(),
+        None => Some(boards(conf, &fields)),
+    };
+    let shown = (&choice, Some(&fields), plugs);
+    let Some(devices) = devices else {
+        return render(&Box::pin(page(&app, who, &cluster, shown, FormErrors::default())).await?);
+    };
+    let result = async {
+        let devices = devices?;
+        if !fields.checked("untested") {
+            Box::pin(test_first(&app, &working, &devices)).await?;
+        }
+        let nodes: Vec<String> = unfenced(conf).map(|node| node.name.to_string()).collect();
+        let message = sentence!("fencing of {nodes} set up", nodes = nodes.join(", "));
+        let done = app
+            .change_conf(&who, &cluster, fields.base()?, &message, |current| edits(current, &fields, &devices))
+            .await?;
+        for id in &secrets {
+            app.keep_form_secret(&who, &key(id), Some(""));
+        }
+        // With services, a power cycle needs its own confirmation.
+        let depth =
+            if fields.checked("power") && conf.services.is_empty() { Depth::EveryMethod } else { Depth::Checks };
+        Ok(fenced_nodes::test(&app, &who, &cluster, (&nodes, depth), (sentence!("Fencing set up"), done)).await)
+    };
+    let next = Box::pin(result).await;
+    respond(&app, who, next, |who, errors| page(&app, who, &cluster, shown, errors)).await
+}

@@ -1,0 +1,285 @@
+//! Actions on nodes with their confirmation: start, stop, reboot, standby, fence and delete.
+
+use axum::extract::{Path, State};
+use axum::response::{IntoResponse, Redirect};
+use backend::app::nodes::actions::NodeOrder;
+use backend::app::{App, Principal};
+use backend::repo::clusters::Cluster;
+use futures_util::future::join_all;
+use management::formats::commands;
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::{Sentence, Text};
+use model::status::Command;
+use views::components::confirm::ConfirmPage;
+
+use crate::http::health::consequences::{consequences, ends_quorum, of_joining};
+use crate::http::health::predictions_panel::spoken;
+use crate::http::layout::error::PageError;
+use crate::http::layout::page::{Page, at, follow, form_shell, go, render, render_refused};
+use crate::http::lists::bulk::{Tally, chosen};
+use crate::http::nodes::panels::node_address;
+use crate::http::session::PostedForm;
+
+/// Explains the effect of each action, for its confirmation.
+fn order_words(order: &str, node: &str) -> Option<(Text, Vec<Text>, Text)> {
+    let say = |heading: Sentence, paragraphs: &[&str], button: Sentence| {
+        Some((heading.into(), paragraphs.iter().copied().map(Text::from).collect(), button.into()))
+    };
+    match order {
+        "leave" => say(
+            sentence!("Remove {node} from the running cluster", node),
+            &[
+                "Services move to other nodes first. The cluster software then stops on this node and no longer \
+                    starts at boot.",
+                "The node stays in the configuration and can join again later.",
+            ],
+            sentence!("Leave cluster on {node}", node),
+        ),
+        "standby" => say(
+            sentence!("Put {node} in standby", node),
+            &[
+                "The node stays in the cluster and keeps its vote, but its services move to other nodes. They \
+                    return when standby ends.",
+                "Services that cannot run on another node are stopped.",
+            ],
+            sentence!("Put {node} in standby", node),
+        ),
+        "unstandby" => say(
+            sentence!("End standby of {node}", node),
+            &["The node can run services again. Services that moved away for standby return."],
+            sentence!("End standby of {node}", node),
+        ),
+        "join" => say(
+            sentence!("Join {name}", name = node),
+            &[question(NodeOrder::Join)],
+            sentence!("Join {name}", name = node),
+        ),
+        "reboot" => say(
+            sentence!("Reboot {node}", node),
+            &["Services move to other nodes first, then the node reboots."],
+            sentence!("Reboot {node}", node),
+        ),
+        "fence" => say(
+            sentence!("Fence {node}", node),
+            &["Fencing cuts the power of the node immediately. Its services are interrupted and start on other \
+                    nodes after fencing succeeds."],
+            sentence!("Fence {node}", node),
+        ),
+        "acknowledge-fence" => say(
+            sentence!("Confirm that {node} is off", node),
+            &[
+                "Continue only after you have verified that the node is powered off or disconnected from all shared \
+                    storage and networks.",
+                "If the node is still running, its services will run twice and data will be corrupted.",
+            ],
+            sentence!("{node} is powered off", node),
+        ),
+        "delete" => say(
+            sentence!("Delete {node} from the cluster", node),
+            &[
+                "Services move to other nodes, the cluster software stops on this node, and the node is removed \
+                    from the configuration. Its copy of the cluster key is deleted.",
+                "An unreachable node is only removed from the configuration. Make sure that it stays off.",
+            ],
+            sentence!("Delete {node}", node),
+        ),
+        _ => None,
+    }
+}
+
+/// The request for an action, unless the node's ricci carries it out.
+fn request_of(order: &str, node: &str) -> Option<Command> {
+    let node = NodeName::from(node);
+    Some(match order {
+        "fence" => Command::Fence { node },
+        "acknowledge-fence" => Command::AcknowledgeFence { node },
+        "standby" => Command::Standby { node },
+        "unstandby" => Command::Unstandby { node },
+        _ => return None,
+    })
+}
+
+/// The commands that do the same as an action.
+fn commands_of(order: &str, node: &str) -> Vec<String> {
+    let on_node = |option: &str| commands::line(["ccs", "-h", node, option]);
+    match order {
+        "join" => vec![on_node("--start")],
+        "leave" => vec![on_node("--stop")],
+        "reboot" => vec![commands::line(["ssh", node, "systemctl", "reboot"])],
+        "delete" => vec![on_node("--stop"), commands::line(["ccs", "--rmnode", node])],
+        _ => request_of(order, node).iter().map(commands::of_request).collect(),
+    }
+}
+
+async fn order_page(
+    app: &App,
+    who: Principal,
+    cluster: &Cluster,
+    node: &str,
+    order: &str,
+    error: Option<Text>,
+) -> Result<ConfirmPage, PageError> {
+    let Some((heading, mut paragraphs, button)) = order_words(order, node) else { return Err(PageError::NoSuchPage) };
+    app.node(cluster, node).await?;
+    let stops_all = ends_quorum(app, cluster, node, order).await;
+    if stops_all {
+        paragraphs = vec![sentence!("The cluster loses quorum without {node}, and all services stop.", node).into()];
+    }
+    paragraphs.extend(consequences(app, cluster, node, order).await?);
+    let back = node_address(cluster, node);
+    Ok(ConfirmPage {
+        shell: form_shell(app, who, cluster, &heading, "nodes").await?,
+        heading,
+        paragraphs,
+        action: format!("{back}/{order}"),
+        button,
+        danger: !matches!(order, "join" | "unstandby"),
+        type_name: (stops_all || matches!(order, "acknowledge-fence" | "delete")).then(|| node.to_owned()),
+        base: None,
+        hidden: Vec::new(),
+        commands: commands_of(order, node),
+        back,
+        error,
+    })
+}
+
+pub(crate) async fn order_form(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Path((_, node, order)): Path<(String, String, String)>,
+) -> Page {
+    render(&order_page(&app, who, &cluster, &node, &order, None).await?)
+}
+
+pub(crate) async fn order(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, node, order)): Path<(String, String, String)>,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
+    let back = node_address(&cluster, &node);
+    let is_harmless = order == "join" && of_joining(&app, &cluster, std::slice::from_ref(&node)).await?.is_empty();
+    if !is_harmless && !fields.checked("confirmed") {
+        return Ok(Redirect::to(&format!("{back}/{order}")).into_response());
+    }
+    if (order == "acknowledge-fence" || ends_quorum(&app, &cluster, &node, &order).await)
+        && let error @ Some(_) = fields.name_error(&node)
+    {
+        return render_refused(&order_page(&app, who, &cluster, &node, &order, error).await?);
+    }
+    let Some(command) = request_of(&order, &node) else {
+        let word = order.as_str();
+        let order = NodeOrder::parse(word).ok_or(PageError::NoSuchPage)?;
+        app.order_node(&who, &cluster, &node, order).await?;
+        let text = sentence!("{word} {node}: in progress", word, node);
+        return go(&app, &who, &back, "ok", text).await;
+    };
+    let request = app.request(&who, &cluster, command).await?;
+    follow(&app, &who, &back, &request).await
+}
+
+/// A deletion that would be refused shows the reason instead of its button.
+async fn delete_page(
+    app: &App,
+    who: Principal,
+    cluster: &Cluster,
+    node: &str,
+    error: Option<Text>,
+) -> Result<ConfirmPage, PageError> {
+    let mut page = Box::pin(order_page(app, who, cluster, node, "delete", error)).await?;
+    match spoken(Box::pin(app.review_node_deletion(cluster, node)).await)? {
+        Ok(lost_copies) => page.paragraphs.extend(lost_copies),
+        Err(why) => return Ok(page.refused(why)),
+    }
+    Ok(page)
+}
+
+pub(crate) async fn delete_form(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Path((_, node)): Path<(String, String)>,
+) -> Page {
+    render(&delete_page(&app, who, &cluster, &node, None).await?)
+}
+
+pub(crate) async fn delete(
+    State(app): State<App>,
+    cluster: Cluster,
+    Path((_, node)): Path<(String, String)>,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
+    if let error @ Some(_) = fields.name_error(&node) {
+        return render_refused(&delete_page(&app, who, &cluster, &node, error).await?);
+    }
+    let task = app.delete_node(&who, &cluster, &node).await?;
+    Ok(Redirect::to(&format!("/tasks/{task}")).into_response())
+}
+
+/// Text before the names in the confirmation.
+fn question(order: NodeOrder) -> &'static str {
+    match order {
+        NodeOrder::Join => "Starts the cluster software now and at boot.",
+        NodeOrder::Leave => {
+            "Services move to the remaining nodes. The cluster software then stops and no longer starts at boot. \
+                Without quorum on the remaining nodes, all services stop."
+        }
+        NodeOrder::Reboot => {
+            "All selected nodes reboot at the same time. Their services move to the remaining \
+            nodes, or stop if none can run them."
+        }
+    }
+}
+
+async fn ask(
+    app: &App,
+    who: Principal,
+    cluster: &Cluster,
+    order: NodeOrder,
+    nodes: &[String],
+) -> Result<ConfirmPage, PageError> {
+    let heading = Text::from(sentence!("{what} {name}", what = order.title(), name = nodes.join(", ")));
+    let mut paragraphs = vec![Text::from(question(order))];
+    if order == NodeOrder::Join {
+        paragraphs.extend(of_joining(app, cluster, nodes).await?);
+    }
+    Ok(ConfirmPage {
+        shell: form_shell(app, who, cluster, &heading, "nodes").await?,
+        paragraphs,
+        action: at(cluster, "/nodes-order"),
+        button: heading.clone(),
+        heading,
+        danger: true,
+        type_name: None,
+        base: None,
+        hidden: std::iter::once(("order".to_owned(), order.word().to_owned()))
+            .chain(nodes.iter().map(|node| ("node".to_owned(), node.clone())))
+            .collect(),
+        commands: nodes.iter().flat_map(|node| commands_of(order.word(), node)).collect(),
+        back: at(cluster, "/nodes"),
+        error: None,
+    })
+}
+
+pub(crate) async fn order_nodes(
+    State(app): State<App>,
+    cluster: Cluster,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
+    let nodes = chosen(&fields, "node")?;
+    let order = NodeOrder::parse(fields.text("order")).ok_or(PageError::NoSuchPage)?;
+    let is_harmless = order == NodeOrder::Join && of_joining(&app, &cluster, &nodes).await?.is_empty();
+    if !is_harmless && !fields.checked("confirmed") {
+        return render(&ask(&app, who, &cluster, order, &nodes).await?);
+    }
+    let orders = nodes.iter().map(|node| app.order_node(&who, &cluster, node, order));
+    let results = join_all(orders).await;
+    let mut tally = Tally::default();
+    for (node, result) in nodes.iter().zip(results) {
+        tally.add(node.clone(), result.map_err(|error| error.text()));
+    }
+    let (kind, text) = tally.told(order.word());
+    go(&app, &who, &at(&cluster, "/nodes"), kind, text).await
+}

@@ -1,0 +1,40 @@
+//! The overview page of a cluster: which service runs on which node, and why.
+
+use axum::extract::State;
+use backend::app::{App, Principal};
+use backend::clock;
+use backend::repo::clusters::Cluster;
+use backend::repo::history::events::EventFilter;
+use views::health::detection::detection;
+use views::overview::matrix::MatrixPanel;
+use views::overview::pages::{LastChange, OverviewPage};
+
+use super::panels::{events_panel, head_panel, history, incidents_panel, requests_panel, tiles_panel, trouble_panel};
+use crate::http::layout::page::{Page, cluster_shell, known_conf, render, snapshot};
+
+/// Versions that are searched for the last two that a node has accepted.
+const VERSIONS: i64 = 5;
+
+pub(in crate::http) async fn overview(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
+    app.refresh_health(&cluster).await?;
+    let snapshot = snapshot(&app, &cluster);
+    let conf = known_conf(&app, &cluster).await?;
+    let matrix = MatrixPanel::new(&cluster.name, &snapshot, conf.as_deref(), &who);
+    let matrix = matrix.with_history(&history(&app, &cluster, &snapshot).await?);
+    let panels = format!("head,trouble,tiles,incidents,matrix,requests,events&matrix={}", matrix.digest());
+    let is_disturbed = snapshot.health().is_disturbed();
+    let advice = conf.filter(|_| !is_disturbed).map(|conf| detection(&conf, &snapshot));
+    render(&OverviewPage {
+        head: head_panel(&app, &who, &cluster, &snapshot).await?,
+        matrix,
+        tiles: tiles_panel(&app, &who, &cluster, &snapshot).await?,
+        trouble: trouble_panel(&app, &who, &cluster, &snapshot).await?,
+        incidents: incidents_panel(&app, &cluster).await?.with_logs(&cluster.name, &who),
+        requests: requests_panel(&app, &cluster).await?,
+        events: events_panel(&app, &cluster, &EventFilter::default()).await?,
+        is_disturbed,
+        token_advice: advice.filter(|it| it.advised_token_ms.is_some()),
+        last_change: LastChange::new(&app.repo.latest_confs(cluster.id, VERSIONS).await?, clock::now_ms()),
+        shell: cluster_shell(&app, who, &cluster, "overview", &panels).await?,
+    })
+}

@@ -1,0 +1,4 @@
+//! The Storage page.
+
+pub(super) mod pages;
+pub(super) mod panels;

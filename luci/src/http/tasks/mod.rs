@@ -1,0 +1,4 @@
+//! The pages of tasks.
+
+pub(super) mod pages;
+pub(super) mod panels;

@@ -1,0 +1,9 @@
+//! Tests of health, checks, predictions and metrics.
+
+pub(crate) mod checks;
+mod detection;
+mod diagnosis;
+mod metrics;
+mod predictions;
+pub(crate) mod problems;
+pub(crate) mod survival;

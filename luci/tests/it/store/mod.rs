@@ -1,0 +1,7 @@
+//! Tests of luci's own data: both databases, backups, a full disk, and the data of earlier releases.
+
+mod backup;
+mod databases;
+mod disk;
+mod released;
+mod released_tasks;

@@ -1,0 +1,59 @@
+//! The overview page of a cluster.
+
+use askama::Template;
+use backend::language::filters;
+use backend::repo::configuration::versions::ConfEntry;
+use model::detection::pauses::Detection;
+use model::ids::ConfVersion;
+use model::sentence::Text;
+
+use super::matrix::MatrixPanel;
+use super::problem_panel::TroublePanel;
+use super::tiles::TilesPanel;
+use crate::Shell;
+use crate::history::events::EventsPanel;
+use crate::history::incidents::IncidentsPanel;
+use crate::history::requests::RequestsPanel;
+use crate::layout::header::HeadPanel;
+
+/// The overview page of a cluster.
+#[derive(Debug, Template)]
+#[template(path = "overview/overview.html")]
+pub struct OverviewPage {
+    pub shell: Shell,
+    pub head: HeadPanel,
+    pub matrix: MatrixPanel,
+    pub tiles: TilesPanel,
+    pub trouble: TroublePanel,
+    pub incidents: IncidentsPanel,
+    pub requests: RequestsPanel,
+    pub events: EventsPanel,
+    /// Requests and events are folded unless something is down, missing or being worked on.
+    pub is_disturbed: bool,
+    /// `None` unless another token timeout is advised.
+    pub token_advice: Option<Detection>,
+    pub last_change: Option<LastChange>,
+}
+
+/// A recent change of the configuration: the first suspect when something goes wrong.
+#[derive(Debug)]
+pub struct LastChange {
+    message: Text,
+    author: Option<String>,
+    at: String,
+    /// The version that undoes it.
+    before: ConfVersion,
+}
+
+impl LastChange {
+    const RECENT_MS: i64 = 24 * 3600 * 1000;
+
+    /// `versions` are sorted newest first.
+    pub fn new(versions: &[ConfEntry], now: i64) -> Option<Self> {
+        let mut accepted = versions.iter().filter(|version| version.accepted);
+        let last = accepted.next().filter(|last| now - last.at < Self::RECENT_MS)?;
+        let before = accepted.find(|before| before.version < last.version)?.version;
+        let (message, author) = (last.message.clone(), last.author.clone());
+        Some(Self { message, author, at: crate::time(last.at), before })
+    }
+}

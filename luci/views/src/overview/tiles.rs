@@ -1,0 +1,211 @@
+//! The figures above the services of the overview. They are one part, so that they are always of the same moment.
+
+use askama::Template;
+use backend::app::Principal;
+use backend::app::memory::survival::PredictionResult;
+use backend::availability::Month;
+use backend::clock;
+use backend::incidents::Incident;
+use backend::language::filters;
+use backend::repo::accounts::users::Role;
+use backend::repo::health::drills::DrillResult;
+use backend::repo::history::events::Event;
+use backend::url::part;
+use backend::watcher::Snapshot;
+use management::health::{Severity, awaits_reboot, unless};
+use model::conf::types::Conf;
+use model::detection::forecast::slowest;
+use model::sentence;
+use model::sentence::Text;
+use model::status::ClusterStatus;
+use model::survival::{Fault, Survival};
+
+use crate::clusters::guide::Guide;
+use crate::components::badge::Badge;
+use crate::components::moves::slowest_start_ms;
+use crate::health::drills::result_badge;
+use crate::history::availability::{self, Row};
+use crate::history::incidents;
+use crate::layout::remedies::can_test_fencing;
+
+/// One figure, and the line below it.
+#[derive(Debug, Default)]
+pub struct Tile {
+    pub value: Text,
+    pub note: Text,
+    /// Below the pages of the cluster.
+    pub path: String,
+    /// The note says what to do.
+    pub is_call: bool,
+}
+
+/// What follows the failure of a node.
+#[derive(Debug, Default)]
+pub struct Forecast {
+    pub value: Text,
+    /// The first weak point.
+    pub note: Text,
+    pub is_weak: bool,
+}
+
+#[derive(Debug)]
+pub struct Tiles {
+    pub month: Row,
+    /// `None` while no service runs.
+    pub forecast: Option<Forecast>,
+    /// ID and result.
+    pub last_drill: Option<(String, Badge)>,
+    pub fencing: Tile,
+    pub incident: Tile,
+    /// Completed setup steps and their total number, if the user can continue the setup now.
+    pub set_up: Option<(usize, usize)>,
+}
+
+#[derive(Debug, Template)]
+#[template(path = "overview/tiles.html")]
+pub struct TilesPanel {
+    pub root: String,
+    /// `None` during an outage, and without a current status.
+    pub tiles: Option<Tiles>,
+}
+
+/// What the figures are computed from, beside the snapshot.
+#[derive(Debug)]
+pub struct Sources<'a> {
+    pub conf: Option<&'a Conf>,
+    pub month: &'a Month,
+    /// `None`: the answer has not arrived yet.
+    pub survival: Option<PredictionResult>,
+    pub last_drill: Option<(String, i64, DrillResult)>,
+    /// Newest first.
+    pub incidents: &'a [Incident],
+    /// Newest first.
+    pub events: &'a [Event],
+}
+
+impl TilesPanel {
+    /// The figures describe a cluster at rest, and would push the services of an outage off the screen.
+    pub fn are_shown(snapshot: &Snapshot) -> bool {
+        snapshot.live().is_some() && snapshot.health().severity() != Some(Severity::Error)
+    }
+}
+
+impl Tiles {
+    pub fn new(snapshot: &Snapshot, sources: Sources<'_>, who: &Principal) -> Self {
+        let Sources { conf, month, survival, last_drill, incidents, events } = sources;
+        let guide = Guide::new("", snapshot, conf);
+        // A failure does not undo the setup.
+        let has_failed =
+            snapshot.health().is_disturbed() || snapshot.records.unproven.iter().any(|one| one.failed_at.is_some());
+        let can_set_up = who.may(Role::Administrator) && !guide.is_complete() && !has_failed;
+        Self {
+            month: availability::month(month),
+            forecast: has_forecast(snapshot).map(|status| match survival {
+                Some(Ok(survival)) => forecast(&survival, status, events),
+                Some(Err(why)) => Forecast { note: why, ..Forecast::default() },
+                None => Forecast { note: "Predicting failures…".into(), ..Forecast::default() },
+            }),
+            last_drill: last_drill.map(|(id, _, result)| (id, result_badge(result))),
+            fencing: fencing(snapshot, conf, who),
+            incident: last_incident(incidents),
+            set_up: can_set_up.then(|| (guide.done(), guide.steps.len())),
+        }
+    }
+}
+
+/// The status, if the cluster runs services and can predict a failure.
+pub fn has_forecast(snapshot: &Snapshot) -> Option<&ClusterStatus> {
+    let working = snapshot.live().filter(|status| status.quorum.quorate && status.waits_for_fencing_of.is_empty());
+    working.filter(|status| status.services.iter().any(|service| !service.running_on().is_empty()))
+}
+
+fn forecast(survival: &Survival, status: &ClusterStatus, events: &[Event]) -> Forecast {
+    let note = survival.single().next().map_or_else(|| survival.headline(), model::survival::WeakPoint::summary).into();
+    let is_fatal = survival.single().any(|point| matches!(point.failure, Fault::Node { .. }));
+    let mut plugs: Vec<&Fault> = survival.single().map(|point| &point.failure).collect();
+    plugs.retain(|failure| matches!(failure, Fault::PlugPulled { .. }));
+    plugs.dedup();
+    let plug = plugs.first().map(|only| match plugs.len() {
+        1 => Text::from(only.sentence()),
+        _ => sentence!("the plug of a node is pulled").into(),
+    });
+    let is_weak = is_fatal || plug.is_some();
+    let forecasts = slowest(&survival.forecasts);
+    let fenced = || forecasts.iter().filter_map(|one| i64::try_from(one.recovery.as_ref()?.fenced_ms).ok());
+    let running = status.services.iter().filter(|service| service.owner.is_some()).map(|service| &service.name);
+    let range = |least: i64, most: i64| match (estimate(least), estimate(most)) {
+        (least, most) if least == most => sentence!("{seconds} s", seconds = most),
+        (least, most) => sentence!("{least}–{most} s", least, most),
+    };
+    let value = match (fenced().min().zip(fenced().max()), slowest_start_ms(events, running)) {
+        _ if is_weak => match unless(&Vec::from_iter(plug)).filter(|_| !is_fatal) {
+            Some(exception) => sentence!("Services recover, {exception}", exception).into(),
+            None => sentence!("Services can stay down").into(),
+        },
+        (Some((least, most)), Some(start)) => {
+            sentence!("Back in {time}", time = range(least + start, most + start)).into()
+        }
+        (Some((least, most)), None) => sentence!("Fenced in {time}", time = range(least, most)).into(),
+        (None, _) => Text::default(),
+    };
+    Forecast { value, note, is_weak }
+}
+
+/// In seconds; from 10 s without a decimal.
+fn estimate(ms: i64) -> String {
+    match (ms + 50) / 100 {
+        tenths @ ..100 => format!("{}.{}", tenths / 10, tenths % 10),
+        _ => ((ms + 500) / 1000).to_string(),
+    }
+}
+
+/// Counts the nodes whose fence methods are all proven.
+fn fencing(snapshot: &Snapshot, conf: Option<&Conf>, who: &Principal) -> Tile {
+    let (records, nodes) = (&snapshot.records, conf.map(|conf| conf.nodes.as_slice()).unwrap_or_default());
+    let tile = |value: Text, note: Text| Tile { value, note, path: "/fence-devices".into(), is_call: false };
+    let all = nodes.len();
+    match all {
+        0 => return tile(Text::default(), Text::default()),
+        1 => return tile("Not needed".into(), "The cluster has one node".into()),
+        _ if records.unprotected.len() == all => return tile("Not set up".into(), "No node has a fence method".into()),
+        _ => {}
+    }
+    if let Some(used) =
+        snapshot.live().and_then(|status| records.unproven.iter().find(|one| awaits_reboot(status, one)))
+    {
+        return tile(
+            sentence!("{node} was fenced", node = used.node).into(),
+            "Proven when the node has rebooted".into(),
+        );
+    }
+    let is_open = |name| records.unprotected.contains(name) || records.unproven.iter().any(|one| one.node == *name);
+    let proven = nodes.iter().filter(|node| !is_open(&node.name)).count();
+    let untested = records.unproven.iter().filter(|one| one.failed_at.is_none()).count();
+    let methods = nodes.iter().map(|node| node.methods.len()).sum::<usize>();
+    let value = match untested == methods {
+        true => "Not tested yet".into(),
+        false if proven < all && methods > all && records.unprotected.is_empty() => {
+            let proven = methods.saturating_sub(records.unproven.len());
+            sentence!("{proven} of {methods} methods proven", proven, methods).into()
+        }
+        false => sentence!("{proven} of {all} nodes proven", proven, all).into(),
+    };
+    match records.unproven.first() {
+        _ if proven == all => tile(value, "Tested with a reboot".into()),
+        Some(next) if who.may(Role::Operator) && can_test_fencing(snapshot) => Tile {
+            value,
+            note: sentence!("Test fencing of {node}", node = next.node).into(),
+            path: format!("/nodes/{}/fence-test", part(next.node.as_str())),
+            is_call: true,
+        },
+        _ => Tile { is_call: true, ..tile(value, "Show fence devices".into()) },
+    }
+}
+
+fn last_incident(incidents: &[Incident]) -> Tile {
+    let now = clock::now_ms();
+    let last = incidents.iter().find(|incident| incident.until.is_some() && incidents::is_recent(incident, now));
+    let none = || (Text::default(), "None in the last 24 hours".into());
+    let (value, note) = last.map_or_else(none, |incident| incidents::summary(incident, now));
+    Tile { value, note, path: "/events".into(), is_call: false }
+}

@@ -1,0 +1,137 @@
+//! The commands for replicated databases and their backups.
+
+use super::{NOTHING, PROBE_PORT, SERVICE, Topic};
+use crate::command_line::definition::{Key, Keys, key, long_value};
+
+pub(super) const DATABASES: Topic = Topic {
+    name: "databases",
+    title: "Replicated databases",
+    about: "Each node has a copy on its local disk. Install the server on every node first.",
+    options: &[
+        long_value("adddatabase", "NAME", NOTHING, "check the nodes, and add a replicated database")
+            .then("OPTIONS")
+            .about(
+                "Install the server on every node first. The command makes the copies, prints the login, and waits \
+                 until a client gets an answer. It needs address, or probe_port and clients. Redis and Valkey take \
+                 no clients and are always asynchronous, so a failover can lose their last writes.",
+            )
+            .keys(Keys::Only(&[ADDDATABASE]))
+            .examples(&["db type=postgresql address=192.0.2.81/24"]),
+        long_value("setdatabase", "SERVICE", SERVICE, "change the clients or the mode of a database")
+            .then("OPTIONS")
+            .keys(Keys::Only(&[SETDATABASE]))
+            .examples(&["db mode=strict"]),
+        long_value("setparameter", "SERVICE", SERVICE, "list or change the server settings of a database")
+            .then("[OPTIONS]")
+            .about("They apply to all copies. An empty value removes a setting.")
+            .examples(&["db work_mem=64MB"]),
+        long_value("setpassword", "SERVICE", SERVICE, "save the new password of the user of a database")
+            .about("Change it in PostgreSQL or MariaDB first. ccs asks for it, or reads it from its input.")
+            .examples(&["db"]),
+        long_value("lsaccess", "SERVICE", SERVICE, "list the access rules of a PostgreSQL database").examples(&["db"]),
+        long_value("setaccess", "SERVICE", SERVICE, "replace the access rules of a PostgreSQL database")
+            .then("RULES")
+            .about("Each argument has one or more lines of pg_hba.conf. An empty argument removes all rules.")
+            .examples(&["db 'host shop shop 192.0.2.0/24 scram-sha-256'"]),
+        long_value("restartdatabase", "SERVICE", SERVICE, "restart the copies of a database one by one")
+            .about("The primary comes last.")
+            .examples(&["db"]),
+        long_value("addcopy", "SERVICE", SERVICE, "give a node a copy of a database")
+            .then("NODE [OPTIONS]")
+            .keys(Keys::Only(&[ADDCOPY]))
+            .examples(&["db node3"]),
+        long_value("rmcopy", "SERVICE", SERVICE, "remove the copy of a database on a node")
+            .then("NODE")
+            .about("Its data folder stays.")
+            .examples(&["ccs -h node1 --rmcopy db node3"]),
+        long_value("rmdatabase", "SERVICE", SERVICE, "remove a database from the cluster; its data stays")
+            .about("Its service, its second address and its failover domain are removed, too.")
+            .examples(&["db"]),
+    ],
+};
+
+pub(super) const BACKUPS: Topic = Topic {
+    name: "backups",
+    title: "Backups of PostgreSQL",
+    about: "Install pgbackrest on every node. A database can then be restored to any second.",
+    options: &[
+        long_value("setbackup", "SERVICE", SERVICE, "set up or change the backups of a database")
+            .then("OPTIONS")
+            .about(
+                "Install pgbackrest on every node first. A folder must be writable for the user postgres. The first \
+                 command needs repository, and makes the first backup. Later ones change only the options that they \
+                 name. For ssh://, the host needs the same version of pgbackrest. The user postgres of each node \
+                 must log in there with an SSH key, and USER from there as postgres on each node. Accept the host \
+                 keys in both directions.",
+            )
+            .keys(Keys::Only(&[REPOSITORY]))
+            .examples(&["db repository=/mnt/backup", "db keep=30d"]),
+        long_value("lsbackups", "SERVICE", SERVICE, "list the backups of a database, and what can be restored")
+            .then("[OPTIONS]")
+            .about("It also works while the database is down. The options name another repository.")
+            .keys(Keys::Only(&[REPOSITORY]))
+            .examples(&["db"]),
+        long_value("runbackup", "SERVICE", SERVICE, "make a full backup of a database now").examples(&["db"]),
+        long_value("testrestore", "SERVICE", SERVICE, "restore a database into a scratch folder")
+            .then("[OPTIONS]")
+            .about(
+                "It verifies the repository, reads every database, and records the result. With stay, it only \
+                 restores, and prints the command that dumps a table: that gets one table back without losing later \
+                 commits.",
+            )
+            .keys(Keys::Only(&[RESTORE, REPOSITORY]))
+            .examples(&["db", "db time=10m stay=2h"]),
+        long_value("restoredatabase", "SERVICE", SERVICE, "restore a database to a point in time")
+            .then("OPTIONS")
+            .about(
+                "It replaces the data of all copies, so later commits are gone; the present data is renamed and \
+                 kept. For one table, see --testrestore. On fresh nodes, also name the repository.",
+            )
+            .keys(Keys::Only(&[RESTORE, REPOSITORY]))
+            .examples(&["db time='2026-11-21 09:14:59'"]),
+        long_value("rmbackup", "SERVICE", SERVICE, "end the backups of a database; the repository stays")
+            .examples(&["db"]),
+    ],
+};
+
+const REPOSITORY: &[Key] = &[
+    key("repository", "PLACE", "A /FOLDER that all nodes share, ssh://USER@HOST/FOLDER or s3://BUCKET/FOLDER."),
+    key("schedule", "WHEN", "Also 'weekly sunday 02:00', hourly or 'every 6h'.").by_default("'daily 02:00'"),
+    key("keep", "TIME", "How far back a restore must be possible.").by_default("14d"),
+    key("test", "weekly|off", "Whether a standby tests restores.").by_default("weekly for new backups"),
+    key("encrypt", "yes|no", "Encrypt a new repository. No restore works without the passphrase.").by_default("no"),
+    key("passphrase", "TEXT", "Keep it outside of the cluster.").by_default("ccs asks"),
+    key("replace_archive_command", "yes|no", "Replace an existing archive_command.").by_default("no"),
+    key("endpoint", "HOST", "For S3: the server."),
+    key("region", "NAME", "For S3: the region."),
+    key("key_id", "ID", "For S3: the access key."),
+    key("secret", "KEY", "For S3: the secret key.").by_default("ccs asks"),
+    key("ca_file", "PATH", "For S3: a private certificate authority, as a file on the nodes."),
+];
+
+const RESTORE: &[Key] = &[
+    key("time", "TIME", "Such as '2026-11-21 03:00:15', an age such as 10m, or latest. Optional for a test."),
+    key("node", "NODE", "The node that restores.").by_default("the primary; for a test, a standby"),
+    key("clone", "yes|no", "Only read the repository of another cluster.").by_default("no"),
+    key("stay", "TIME", "Only for a test: keep the data readable for this time, such as 2h."),
+];
+
+const ADDDATABASE: &[Key] = &[
+    key("type", "postgresql|mariadb|redis|valkey", "The server.").required(),
+    key("address", "ADDRESS/PREFIX", "An unused address for clients, which moves with the primary."),
+    PROBE_PORT,
+    key("clients", "NETWORK,...", "They may log in with a password.").by_default("the network of the address"),
+    key("nodes", "NODE,...", "They get a copy.").by_default("all"),
+    key("source", "NODE", "It supplies the data.").by_default("the only node that has any"),
+    key("read_address", "ADDRESS/PREFIX", "A second address, on a standby."),
+    key("mode", "sync|strict|async", "Commits wait for a standby if there is one, always, or never.")
+        .by_default("sync"),
+    key("replace", "NODE,...", "Other data on these nodes may be renamed."),
+];
+
+const SETDATABASE: &[Key] = &[
+    key("clients", "NETWORK,...", "They may log in with a password."),
+    key("mode", "sync|strict|async", "Commits wait for a standby if there is one, always, or never."),
+];
+
+const ADDCOPY: &[Key] = &[key("replace", "NODE", "Other data on that node may be renamed.")];

@@ -1,0 +1,153 @@
+//! The commands of `ccs` for replicated folders and Compose applications. Each shows its review, and runs a procedure.
+
+use management::setup::applications::{ImageSource, NewApplication};
+use management::setup::folders::NewFolder;
+use management::setup::review::Review;
+use model::ids::ServiceName;
+use procedures::applications::adopt::AddApplication;
+use procedures::applications::move_volumes::MoveVolumes;
+use procedures::applications::remove::RemoveApplication;
+use procedures::applications::update::UpdateApplication;
+use procedures::folders::add::AddFolder;
+use procedures::folders::grow::GrowFolder;
+use procedures::folders::remove::RemoveFolder;
+use procedures::{Cluster as _, Plan};
+
+use crate::ccs::command_line::options::{Options, take};
+use crate::ccs::connection::cluster::Nodes;
+use crate::ccs::connection::remote::{NodeConnection, block_on};
+use crate::ccs::fault::CcsError;
+use crate::ccs::tasks::run::{self, outside_directory, start};
+use crate::ccs::wording;
+use crate::terminal::console::print;
+
+fn carry_out(
+    options: &Options,
+    nodes: &Nodes,
+    (review, plan): (Review, Option<impl Into<Plan>>),
+) -> Result<String, CcsError> {
+    wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy)))?;
+    print(&wording::changes(&review.changes));
+    match plan {
+        Some(plan) => outside_directory(|| start(options, nodes, plan, None)),
+        None => Ok("Nothing was changed.\n".to_owned()),
+    }
+}
+
+fn require(entries: &[(&str, &String)]) -> Result<(), CcsError> {
+    let missing = entries.iter().find(|(_, value)| value.is_empty());
+    missing.map_or(Ok(()), |(name, _)| Err(CcsError::usage(format!("{name}= is missing"))))
+}
+
+fn nodes(options: &Options, host: NodeConnection) -> Result<Nodes, CcsError> {
+    Nodes::of_host(options, host)?.without_draft()
+}
+
+pub(super) fn add_folder(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let names = ["mountpoint", "size", "service", "nodes", "source", "space", "erase"];
+    let [mountpoint, size, service, chosen, source, space, erase] =
+        take("addfolder", rest, names)?.map(Option::unwrap_or_default);
+    require(&[("mountpoint", &mountpoint), ("size", &size)])?;
+    let entries =
+        NewFolder { name: name.clone(), mountpoint, size, service, nodes: chosen, source, space, erase, accept: true };
+    let nodes = nodes(options, host)?;
+    carry_out(options, &nodes, block_on(AddFolder::plan(&nodes, &entries))?)
+}
+
+pub(super) fn grow_folder(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
+    let (name, size) = match words {
+        [name, size] => (name, size.clone()),
+        [name, number, unit] if unit.starts_with(char::is_alphabetic) => (name, format!("{number} {unit}")),
+        _ => return Err(options.misused()),
+    };
+    let nodes = nodes(options, host)?;
+    carry_out(options, &nodes, block_on(GrowFolder::plan(&nodes, name, size.strip_prefix("size=").unwrap_or(&size)))?)
+}
+
+pub(super) fn remove_folder(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let ([discard], nodes) = (take("rmfolder", rest, ["discard"])?, nodes(options, host)?);
+    let removal = match discard {
+        Some(typed) => block_on(RemoveFolder::discard(&nodes, name, &typed))?,
+        None => block_on(RemoveFolder::plan(&nodes, name))?,
+    };
+    carry_out(options, &nodes, removal)
+}
+
+pub(in crate::ccs) fn add(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let names = [
+        "directory",
+        "address",
+        "probe_port",
+        "size",
+        "data",
+        "nodes",
+        "source",
+        "port",
+        "local",
+        "needed",
+        "store",
+        "space",
+        "erase",
+    ];
+    let [directory, address, probe_port, size, data, chosen, source, port, local, needed, store, space, erase] =
+        take("addapp", rest, names)?.map(Option::unwrap_or_default);
+    require(&[("directory", &directory)])?;
+    let entries = NewApplication {
+        name: name.clone(),
+        directory,
+        address,
+        probe_port,
+        data,
+        size,
+        nodes: chosen,
+        source,
+        port,
+        local,
+        needed,
+        store,
+        space,
+        erase,
+        accept: true,
+    };
+    let nodes = nodes(options, host)?;
+    if model::conf::load_view(&block_on(nodes.conf())?).is_none_or(|conf| entries.joined(&conf).is_none()) {
+        let NewApplication { address, probe_port, size, data, .. } = &entries;
+        require(&[
+            ("address", if probe_port.is_empty() { address } else { probe_port }),
+            ("size", if data.is_empty() { size } else { data }),
+        ])?;
+    }
+    let (review, plan) = block_on(AddApplication::plan(&nodes, &entries))?;
+    plan.iter().try_for_each(|plan| run::refuse_used_addresses(options, &nodes, |text| plan.edits(text)))?;
+    let done = carry_out(options, &nodes, (review, plan))?;
+    let ccs = nodes.host.ccs();
+    Ok(if options.dry_run { done } else { format!("{done}To try it on each node, run: {ccs} --rehearse {name}\n") })
+}
+
+pub(super) fn update(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let [images, project] = take("updateapp", rest, ["images", "project"])?.map(Option::unwrap_or_default);
+    let (source, nodes) = (ImageSource::parse(&images)?, nodes(options, host)?);
+    let (review, update) =
+        block_on(UpdateApplication::plan_project(&nodes, &ServiceName::parse(name), &project, source))?;
+    carry_out(options, &nodes, (review, Some(update)))
+}
+
+pub(super) fn move_volumes(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let [store] = take("movevolumes", rest, ["store"])?.map(Option::unwrap_or_default);
+    let nodes = nodes(options, host)?;
+    carry_out(options, &nodes, block_on(MoveVolumes::plan(&nodes, &ServiceName::parse(name), &store))?)
+}
+
+pub(in crate::ccs) fn remove(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
+    let [name, rest @ ..] = words else { return Err(options.misused()) };
+    let [project] = take("rmapp", rest, ["project"])?;
+    // An unset variable of a script must not select all projects.
+    project.iter().try_for_each(|project| require(&[("project", project)]))?;
+    let (project, nodes) = (project.unwrap_or_default(), nodes(options, host)?);
+    carry_out(options, &nodes, block_on(RemoveApplication::plan(&nodes, &ServiceName::parse(name), &project))?)
+}

@@ -1,0 +1,141 @@
+//! The commands of `ccs` that edit the configuration of a replicated database, with the edits of
+//! `management::setup::databases`.
+
+use management::setup::databases::edits::{self, SettingsChange};
+use management::setup::databases::{Invalid, backups};
+use management::wire::api::Secret;
+use model::conf::edit::{Edit, apply, apply_all};
+use model::conf::secrets::sealed;
+use model::conf::types::Conf;
+use model::conf::{Document, load_view};
+use model::ids::{ConfVersion, NodeName, ServiceName};
+use procedures::Cluster;
+
+use crate::ccs::command_line::options::{Options, attributes, take};
+use crate::ccs::connection::cluster::Nodes;
+use crate::ccs::connection::remote::{self, NodeConnection, QUICK, block_on};
+use crate::ccs::connection::target::{FetchedConf, Target, WriteOptions};
+use crate::ccs::fault::CcsError;
+use crate::ccs::json;
+use crate::cluster::rgmanager_status;
+
+pub(in crate::ccs) const EDITS: [&str; 7] =
+    ["rmbackup", "setdatabase", "setparameter", "lsaccess", "setaccess", "rmcopy", "rmdatabase"];
+
+impl From<Invalid> for CcsError {
+    fn from(Invalid { field, text }: Invalid) -> Self {
+        Self::new(format!("{field}: {text}"))
+    }
+}
+
+/// A configuration as it was read.
+struct SourceConf {
+    source: FetchedConf,
+    document: Document,
+    conf: Conf,
+}
+
+impl SourceConf {
+    fn of(target: &mut Target) -> Result<Self, CcsError> {
+        let source = target.read()?;
+        let conf = load_view(&source.text).ok_or_else(|| CcsError::new("correct the errors in cluster.conf first"))?;
+        Ok(Self { document: Document::parse(&source.text).0, source, conf })
+    }
+
+    /// The text of the next version.
+    fn edited(&self, changes: &[Edit]) -> Result<String, CcsError> {
+        let mut document = self.document.clone();
+        apply_all(&mut document, changes).map_err(|(_, error)| error)?;
+        apply(&mut document, &Edit::SetVersion { version: ConfVersion(self.conf.version.0 + 1) })?;
+        Ok(document.print())
+    }
+}
+
+/// Runs one of `EDITS`.
+pub(in crate::ccs) fn edit(command: &str, options: &Options) -> Result<String, CcsError> {
+    let mut target = crate::ccs::target(options)?;
+    let read = SourceConf::of(&mut target)?;
+    let (document, conf) = (&read.document, &read.conf);
+    let Some((name, rest)) = options.words.split_first() else {
+        return Err(CcsError::usage(format!("invalid use of --{command}")));
+    };
+    let name = ServiceName::parse(name);
+    let changes = match (command, rest) {
+        ("setdatabase", [_, ..]) => {
+            let [clients, mode] = take(command, rest, ["clients", "mode"])?;
+            vec![edits::change(document, conf, &name, &SettingsChange { clients, mode, ..SettingsChange::default() })?]
+        }
+        ("setparameter", []) => {
+            let settings = &edits::find(conf, &name)?.1.settings;
+            json::extend(
+                "items",
+                settings.iter().map(|(name, value)| serde_json::json!({"name": name, "value": value})),
+            );
+            return Ok(edits::write_settings(settings));
+        }
+        ("setparameter", _) => {
+            let given = attributes(rest)?.into_iter();
+            let settings = given.map(|(name, value)| (name, Some(value).filter(|value| !value.is_empty()))).collect();
+            vec![edits::change(document, conf, &name, &SettingsChange { settings, ..SettingsChange::default() })?]
+        }
+        ("lsaccess", []) => {
+            let rules = &edits::find(conf, &name)?.1.access;
+            json::extend("items", rules);
+            return Ok(edits::write_access(rules));
+        }
+        ("setaccess", [_, ..]) => {
+            vec![edits::change(
+                document,
+                conf,
+                &name,
+                &SettingsChange { access: Some(rest.join("\n")), ..SettingsChange::default() },
+            )?]
+        }
+        ("rmcopy", [node]) => {
+            edits::remove_copy(document, conf, (&name, node.as_str()), owner(&target, &name).as_ref())?
+        }
+        ("rmbackup", []) => backups::removal(document, conf, &name)?,
+        ("rmdatabase", []) => edits::remove(conf, &name)?,
+        _ => return Err(CcsError::usage(format!("invalid use of --{command}"))),
+    };
+    if options.backup {
+        target.back_up()?;
+    }
+    target.write(&read.source, &read.edited(&changes)?, WriteOptions::of(options))?;
+    Ok(String::new())
+}
+
+/// A secret never changes, so the database and its client checks get a new one.
+pub(super) fn set_password(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
+    let [name] = words else { return Err(options.misused()) };
+    let (nodes, mut target) = (Nodes::of_host(options, host.clone())?.without_draft()?, Target::Host(host));
+    let mut read = SourceConf::of(&mut target)?;
+    let (_, database, _) = edits::find(&read.conf, &ServiceName::parse(name))?;
+    let former = database.attribute("user_password").filter(|it| sealed::referred(it).is_some());
+    let former = former
+        .ok_or_else(|| CcsError::new(format!("the password of {name} is not stored as a secret; see --movesecrets")))?;
+    let value = remote::ask_password(&format!("new {name}"))
+        .map_err(|_| CcsError::usage("the password is missing; type it, or pass it on the standard input"))?;
+    if !sealed::is_value(&value) {
+        return Err(CcsError::new("the password must be one line that is not empty"));
+    }
+    let (secret, body) = (format!("{}.password.{:08x}", database.name, nodes.random() >> 96), Secret { value });
+    for node in nodes.names() {
+        block_on((&nodes as &dyn Cluster).call(&node, calls::PUT_SECRET.of(&secret), &body))?;
+    }
+    for found in sealed::references(&read.document).iter().filter(|it| it.value.trim() == former) {
+        sealed::replace(&mut read.document, found, &secret);
+    }
+    target.write(&read.source, &read.edited(&[])?, WriteOptions::of(options))?;
+    Ok(format!("The password is in /etc/cluster/secrets/{secret} on each node.\n"))
+}
+
+/// `None` also for a file, and for a cluster that is not running.
+fn owner(target: &Target, name: &ServiceName) -> Option<NodeName> {
+    let known = match target {
+        Target::File(_) => None,
+        Target::Local(_) => rgmanager_status::ask(QUICK).ok(),
+        Target::Host(host) => host.call(calls::STATUS, &()).ok(),
+    };
+    known?.service(name)?.owner.clone()
+}

@@ -1,0 +1,14 @@
+//! The commands of `ccs` that run a procedure or query the nodes. `commands` lists them all.
+
+mod applications;
+mod backups;
+pub(super) mod commands;
+pub(super) mod databases;
+mod managers;
+mod network_work;
+pub(super) mod servers;
+mod service_files;
+mod storage;
+mod storage_plan;
+mod take_over;
+pub(super) mod witness;

@@ -1,0 +1,107 @@
+//! `ccs --take-over` and `--hand-back`: finds the nodes and their cluster.conf, and shows the checks before anything
+//! changes.
+
+use management::wire::api::HostOperationKind;
+use model::conf::load;
+use procedures::Failure;
+use procedures::take_over::hand_back::HandBack;
+use procedures::take_over::keepalived::TakeOverKeepalived;
+use procedures::take_over::pacemaker::{self, ConfSource, TakeOver, preview_digest};
+
+use crate::ccs::command_line::options::Options;
+use crate::ccs::conf::declared::read;
+use crate::ccs::conf::import::{checked_report, split_answers};
+use crate::ccs::connection::cluster::Nodes;
+use crate::ccs::connection::home::StateFolder;
+use crate::ccs::connection::remote::{NodeConnection, block_on};
+use crate::ccs::connection::target::Target;
+use crate::ccs::fault::CcsError;
+use crate::ccs::hosts::Hosts;
+use crate::ccs::tasks::run::start;
+use crate::ccs::wording;
+use crate::terminal::console::print;
+
+pub(in crate::ccs) fn take_over(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
+    match words.split_first() {
+        Some((manager, answers)) if manager.eq_ignore_ascii_case("pacemaker") => from_pacemaker(options, host, answers),
+        Some((manager, [])) if manager.eq_ignore_ascii_case("keepalived") && !options.dry_run => {
+            from_keepalived(options, host)
+        }
+        _ => Err(options.misused()),
+    }
+}
+
+fn open(options: &Options, host: NodeConnection, text: &str) -> Result<Nodes, CcsError> {
+    load(text).accept().map_err(Failure::Findings)?;
+    Nodes::of_text(options, host, text)
+}
+
+fn from_pacemaker(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
+    let file = options.file.as_ref().map(|file| Target::File(file.clone()).read()).transpose()?.map(|it| it.text);
+    let record = host.fetch(calls::TAKE_OVER_RECORD, &())?.text;
+    if let Some(record) = record.filter(|record| !options.dry_run && file.as_ref().is_none_or(|file| file == record)) {
+        let nodes = open(options, host.clone(), &record)?;
+        if block_on(pacemaker::interrupted(&nodes, &record))? {
+            return start(options, &nodes, TakeOver { nodes: nodes.names(), source: ConfSource::Record }, None);
+        }
+    }
+    let (text, source) = match file {
+        Some(text) => (text.clone(), ConfSource::File(text)),
+        None => translate(&host, words)?,
+    };
+    let nodes = open(options, host, &text)?;
+    let plan = TakeOver { nodes: nodes.names(), source };
+    let (problems, rows) = block_on(plan.compare(&nodes))?;
+    print(&wording::placements(&rows));
+    if !problems.is_empty() {
+        return Err(Failure::Refused(problems).into());
+    }
+    if options.dry_run {
+        return Ok("The cluster can be taken over. Nothing was changed.\n".to_owned());
+    }
+    start(options, &nodes, plan, None)
+}
+
+/// Imports the files of the host, and prints the report.
+fn translate(host: &NodeConnection, words: &[String]) -> Result<(String, ConfSource), CcsError> {
+    let (answers, others) = split_answers(words.iter());
+    if let Some(word) = others.first() {
+        return Err(CcsError::usage(format!("unexpected argument '{word}'; running nodes cannot be renamed")));
+    }
+    let imported = pacemaker::translate(host.fetch(calls::PACEMAKER_FILES, &())?, answers.clone());
+    let (report, errors) = checked_report(&imported.report, Some(answers.clone()));
+    print(&format!("{report}\n"));
+    let document = imported.document.filter(|_| errors == 0);
+    let document = document.ok_or_else(|| CcsError::new("nothing was changed: the import has errors"))?;
+    Ok((document.print(), ConfSource::Cib { answers: answers.0, previewed: preview_digest(&document) }))
+}
+
+pub(super) fn hand_back(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
+    if !words.is_empty() {
+        return Err(options.misused());
+    }
+    let record = host.fetch(calls::TAKE_OVER_RECORD, &())?.text;
+    let record = record.ok_or_else(|| CcsError::new(format!("{} was not taken over from Pacemaker", host.host)))?;
+    let nodes = open(options, host, &record)?;
+    start(options, &nodes, HandBack { nodes: nodes.names() }, None)
+}
+
+fn from_keepalived(options: &Options, host: NodeConnection) -> Result<String, CcsError> {
+    let missing = || CcsError::usage("--take-over keepalived requires -f FILE, the result of --import-keepalived");
+    let mut wanted = read(options.file.as_ref().ok_or_else(missing)?)?;
+    let rm = wanted.select("/cluster/rm").into_iter().next().ok_or_else(missing)?;
+    let text = wanted.print();
+    let nodes = open(options, host, &text)?.without_draft()?;
+    let plan = TakeOverKeepalived { nodes: nodes.names(), text };
+    block_on(plan.holders(&nodes))?;
+    if nodes.host.call(calls::STATUS, &()).is_err() {
+        // As with --sync and --startall: the cluster of the file, without its services.
+        block_on(plan.check_fencing(&nodes))?;
+        wanted.remove(rm);
+        let (home, credentials, text) = (StateFolder::open()?, options.credentials(), wanted.print());
+        let hosts = Hosts::new(options, &home, &credentials);
+        hosts.sync_text(&text)?;
+        print(&hosts.operate_all(&text, &nodes.host.address, HostOperationKind::Start, false)?);
+    }
+    start(options, &nodes, plan, None)
+}

@@ -1,0 +1,5 @@
+//! The resource and fence agents of this node: which are installed, their parameters, and the definitions of guests.
+
+pub mod catalogue;
+pub mod guests;
+pub mod parameters;

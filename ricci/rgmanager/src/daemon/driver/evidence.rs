@@ -1,0 +1,478 @@
+//! How the driver collects evidence: it repeats the engine's prediction, runs the trials that are due, and exchanges the
+//! results in a corosync group of their own, which earlier releases do not join. Nothing runs during a failover.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use engine::FailoverPrediction;
+use management::health::diagnosis::facts::NodeFacts;
+use model::conf::types::Conf;
+use model::ids::{NodeName, ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::sentence::Text;
+use model::status::task_marks::TaskMark;
+use model::status::{CheckCode, ClusterStatus, FenceEvidence, Hazard, Phase, Prober};
+use node::corosync::{Corosync, Event, Handle};
+use serde::{Deserialize, Serialize};
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::planned_moves::WaitingClient;
+use super::{BackgroundResult, Driver};
+use crate::readiness::evidence::{EvidenceLedger, TrialReport};
+use crate::readiness::last_served::{self, LastServedTimes};
+use crate::readiness::trials::{Trial, TrialCheck};
+use crate::readiness::{failed_runs, hazards};
+use crate::resources::systemd;
+
+const GROUP: &str = "rgmanager-evidence";
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often the status is made again for the age of its evidence, and while a limit is running out.
+const REFRESH: Duration = Duration::from_secs(60);
+const REFRESH_WAITING: Duration = Duration::from_secs(5);
+/// The next prediction waits this many times as long as the last one took, up to `REFRESH`.
+const PAUSE_PER_COST: u32 = 20;
+/// First and unchanged results of trials reach the status after so many times the wait of other changes. That matters
+/// only with hundreds of services, where a status is expensive and the first trials take a while.
+const GATHERING_OF_TRIALS: u32 = 10;
+/// How often the node looks for hazards, and how often while the cluster has one.
+const GATHER_EVERY: Duration = Prober::Hazards.period();
+const GATHER_AGAIN: Duration = Duration::from_secs(10);
+/// Starts and stops have the processors to themselves.
+const CALM: Duration = Duration::from_secs(1);
+/// Short messages do not delay the engine's.
+const TRIALS_PER_MESSAGE: usize = 20;
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Message {
+    /// `answers`: the IDs of the `Try` that asked for them.
+    Trials {
+        reports: Vec<(ServiceName, TrialReport)>,
+        answers: Vec<String>,
+    },
+    /// A trial has had the same result again. This fits into one packet: on a network that begins to lose large ones,
+    /// corosync delivers nothing behind a long message until it has measured the path again.
+    Unchanged {
+        service: ServiceName,
+        at: Time,
+        answers: Vec<String>,
+    },
+    /// `None`: it no longer counts.
+    FailedRun(ServiceName, Option<Text>),
+    Fencing(Vec<FenceEvidence>),
+    Facts(Box<NodeFacts>),
+    Unheard(Vec<NodeName>),
+    /// Asks for new facts, and for new answers of the fence devices.
+    Refresh,
+    Try {
+        id: String,
+        wanted: BTreeSet<(NodeName, ServiceName)>,
+    },
+}
+
+/// From a background task.
+pub(super) enum EvidenceEvent {
+    Joined(Option<Handle>),
+    Group(Event),
+    Predicted(BTreeMap<ServiceName, FailoverPrediction>, Duration),
+    Tried(Message),
+    /// With the IDs of the `Try` that still wait for it.
+    Canceled(ServiceName, Vec<String>),
+    Gathered(Box<NodeFacts>),
+}
+
+#[derive(Default)]
+pub(super) struct Evidence {
+    pub(super) ledger: EvidenceLedger,
+    pub(super) due: Option<Instant>,
+    /// The state has changed since the last prediction.
+    pub(super) is_stale: bool,
+    pub(super) held: Vec<WaitingClient>,
+    served: LastServedTimes,
+    /// The content of the file with the failed runs.
+    saved_runs: watch::Sender<Vec<u8>>,
+    conf: Option<Arc<Conf>>,
+    group: Option<Handle>,
+    /// `None` while a prediction runs.
+    predict_after: Option<Instant>,
+    calm_after: Option<Instant>,
+    /// When the last search for hazards began.
+    gathered: Option<Instant>,
+    refreshed: Option<Instant>,
+    has_news: bool,
+    has_new_trials: bool,
+    /// The services whose trials were due at the last look, the most urgent one last.
+    queue: Vec<ServiceName>,
+    running: Option<(ServiceName, CancellationToken)>,
+    /// Trials that members wait for.
+    asked: BTreeMap<ServiceName, Vec<String>>,
+}
+
+impl Evidence {
+    pub(super) fn follow(&mut self, conf: &Arc<Conf>) {
+        self.ledger.follow(self.conf.replace(Arc::clone(conf)).as_deref(), conf);
+        self.served.follow(conf);
+        self.asked.retain(|name, _| conf.service(name).is_some());
+        self.gathered = None;
+    }
+
+    /// A resource starts or stops here. A trial of its service could keep a file system busy.
+    pub(super) fn give_way(&mut self, service: &ServiceName) {
+        self.calm_after = Some(Instant::now() + CALM);
+        self.running.iter().filter(|(tried, _)| tried == service).for_each(|(_, abort)| abort.cancel());
+    }
+
+    /// If corosync does not accept a message, joining again sends everything.
+    fn multicast(&mut self, message: &Message) {
+        self.group.take_if(|group| !serde_json::to_vec(message).is_ok_and(|bytes| group.multicast(bytes).is_ok()));
+    }
+}
+
+/// Stays in the group until the driver ends. The driver reports the loss of corosync.
+async fn listen(driver: mpsc::Sender<BackgroundResult>) -> Option<()> {
+    loop {
+        if let Ok(Ok((group, mut events))) = tokio::task::spawn_blocking(|| Corosync::spawn(GROUP)).await {
+            driver.send(BackgroundResult::Evidence(EvidenceEvent::Joined(Some(group)))).await.ok()?;
+            while let Some(event) = events.recv().await {
+                driver.send(BackgroundResult::Evidence(EvidenceEvent::Group(event))).await.ok()?;
+            }
+            driver.send(BackgroundResult::Evidence(EvidenceEvent::Joined(None))).await.ok()?;
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+impl Driver {
+    pub(super) fn start_evidence(&mut self) {
+        (self.evidence.due, self.evidence.predict_after) = (Some(Instant::now()), Some(Instant::now()));
+        self.evidence.served = LastServedTimes::load(&self.options.paths.intents.with_file_name(last_served::FILE));
+        self.keep_failed_runs();
+        let driver = self.beside.clone();
+        self.tasks.spawn(async move {
+            listen(driver).await;
+        });
+    }
+
+    /// Loads them, and saves each change.
+    fn keep_failed_runs(&mut self) {
+        let path = self.options.paths.intents.with_file_name(failed_runs::FILE);
+        let Evidence { ledger: EvidenceLedger { failed_runs: runs, .. }, conf, saved_runs, .. } = &mut self.evidence;
+        runs.all = serde_json::from_slice(&std::fs::read(&path).unwrap_or_default()).unwrap_or_default();
+        saved_runs.send_replace(serde_json::to_vec(&runs.all).unwrap_or_default());
+        runs.retain(|name| conf.as_ref().is_none_or(|conf| conf.service(name).is_some()));
+        let mut unsaved = saved_runs.subscribe();
+        self.tasks.spawn(async move {
+            while unsaved.changed().await.is_ok() {
+                let (path, bytes) = (path.clone(), unsaved.borrow_and_update().clone());
+                if let Err(error) =
+                    node::atomic_files::off_loop(move || node::atomic_files::write_atomic(&path, &bytes, 0o600)).await
+                {
+                    tracing::warn!("{}", model::chain(&error));
+                }
+            }
+        });
+    }
+
+    /// The members learn of a failure before the service is back on another node.
+    pub(super) fn share_failed_runs(&mut self) {
+        let me = self.own_name();
+        let EvidenceLedger { members, failed_runs: runs, .. } = &mut self.evidence.ledger;
+        let shared = &members.entry(me).or_default().failed_runs;
+        let ended = shared.keys().filter(|name| !runs.all.contains_key(*name)).map(|name| (name.clone(), None));
+        let new = runs.all.iter().filter(|(name, run)| shared.get(*name) != Some(&run.text));
+        let changes: Vec<_> = new.map(|(name, run)| (name.clone(), Some(run.text.clone()))).chain(ended).collect();
+        for (service, text) in changes {
+            self.evidence.ledger.try_again(&service);
+            self.share(Message::FailedRun(service, text));
+        }
+    }
+
+    fn own_name(&self) -> NodeName {
+        self.name_of(self.replication.me)
+    }
+
+    pub(super) fn add_evidence(&mut self, status: &mut ClusterStatus) {
+        let me = self.own_name();
+        if let Some(state) = self.engine.replicated() {
+            self.evidence.ledger.note(status, &me, &state.attributes.kept.cluster);
+            self.share_failed_runs();
+            let bytes = serde_json::to_vec(&self.evidence.ledger.failed_runs.all).unwrap_or_default();
+            self.evidence.saved_runs.send_if_modified(|saved| std::mem::replace(saved, bytes) != *saved);
+        }
+        if let Some((conf, state)) = self.evidence.conf.as_ref().zip(self.engine.replicated()) {
+            self.evidence.ledger.complete(status, conf, &state.attributes.kept.cluster);
+            self.evidence.served.note(status, conf);
+        }
+    }
+
+    pub(super) fn collect_evidence(&mut self) {
+        let (now, me) = (Instant::now(), self.own_name());
+        self.evidence.due = Some(now + LOOK_EVERY);
+        self.release_held();
+        self.update_task_marks();
+        let unheard = Vec::from_iter(self.detection.unheard.iter().map(|node| self.name_of(*node)));
+        if self.evidence.ledger.members.entry(me).or_default().unheard != unheard {
+            // It counts when it is delivered, which shows that corosync still reaches those nodes.
+            self.evidence.multicast(&Message::Unheard(unheard));
+        }
+        self.share_fence_answers();
+        let period = if self.evidence.ledger.is_waiting() { REFRESH_WAITING } else { REFRESH };
+        let of_trials = self.evidence.has_new_trials.then(|| self.clients.gathering * GATHERING_OF_TRIALS);
+        let period = of_trials.unwrap_or(period).min(period);
+        if std::mem::take(&mut self.evidence.has_news) || self.evidence.refreshed.is_none_or(|at| now >= at + period) {
+            (self.evidence.refreshed, self.evidence.has_new_trials) = (Some(now), false);
+            self.status_changes();
+        }
+        if self.is_undisturbed()
+            && self.evidence.is_stale
+            && self.evidence.predict_after.take_if(|at| now >= *at).is_some()
+        {
+            self.evidence.is_stale = false;
+            let (engine, at, done) = (self.engine.clone(), self.clock.now(), self.beside.clone());
+            self.tasks.spawn(async move {
+                let outlooks = tokio::task::spawn_blocking(move || engine.outlooks(at)).await.unwrap_or_default();
+                let _ = done.send(BackgroundResult::Evidence(EvidenceEvent::Predicted(outlooks, now.elapsed()))).await;
+            });
+        }
+        self.evidence.queue.clear();
+        self.begin_trial();
+        self.gather_facts(now);
+        if self.is_undisturbed() && self.evidence.calm_after <= Some(now) {
+            self.save_served();
+        }
+    }
+
+    fn save_served(&mut self) {
+        let Some(bytes) = self.evidence.served.take_unsaved(self.clock.now()) else { return };
+        let path = self.options.paths.intents.with_file_name(last_served::FILE);
+        self.tasks.spawn(async move {
+            if let Err(error) =
+                node::atomic_files::off_loop(move || node::atomic_files::write_atomic(&path, &bytes, 0o600)).await
+            {
+                tracing::debug!("{}", model::chain(&error));
+            }
+        });
+    }
+
+    fn gather_facts(&mut self, now: Instant) -> Option<()> {
+        let status = self.clients.feed.status();
+        let evidence = status.evidence.as_ref()?;
+        let is_open = |hazard: &Hazard| evidence.accepted.iter().all(|risk| !risk.key.contains(&hazard.code));
+        let period = if evidence.hazards.iter().any(is_open) { GATHER_AGAIN } else { GATHER_EVERY };
+        let is_due =
+            self.evidence.gathered.is_none_or(|at| now >= at + period) && self.evidence.calm_after <= Some(now);
+        let is_own_system = || self.options.root == std::path::Path::new("/") && systemd::is_running();
+        (is_due && self.is_undisturbed() && is_own_system()).then_some(())?;
+        self.evidence.gathered = Some(now);
+        let (conf, me, done) = (self.evidence.conf.clone()?, self.replication.me, self.beside.clone());
+        self.tasks.spawn(async move {
+            let Some(node) = conf.node_by_id(me) else { return };
+            let facts = Box::new(Box::pin(hazards::gather(&conf, node, None)).await);
+            let _ = done.send(BackgroundResult::Evidence(EvidenceEvent::Gathered(facts))).await;
+        });
+        Some(())
+    }
+
+    pub(super) fn share_fence_answers(&mut self) {
+        let (fencing, me) = (self.fence_evidence(), self.own_name());
+        if self.evidence.ledger.members.entry(me).or_default().fencing != fencing {
+            self.share(Message::Fencing(fencing));
+        }
+    }
+
+    fn update_task_marks(&mut self) {
+        let status = self.clients.feed.status();
+        let decides =
+            status.coordinator == Some(status.local) && status.quorum.quorate && status.phase == Phase::Member;
+        let state = self.engine.replicated().filter(|_| decides);
+        let changes = state.map(|state| TaskMark::upkeep(&state.attributes.kept.cluster, &status));
+        for change in changes.into_iter().flatten() {
+            self.set_attribute(change, tokio::sync::oneshot::channel().0);
+        }
+    }
+
+    pub(super) fn is_undisturbed(&self) -> bool {
+        let status = self.clients.feed.status();
+        status.phase == Phase::Member && status.waits_for_fencing_of.is_empty() && !self.is_detecting()
+    }
+
+    fn begin_trial(&mut self) -> Option<()> {
+        (self.evidence.running.is_none() && self.is_undisturbed()).then_some(())?;
+        let (status, me, at) = (self.clients.feed.status(), self.own_name(), self.clock.now());
+        let Evidence { ledger, asked, calm_after, conf, running, served, queue, .. } = &mut self.evidence;
+        let is_started = |name: &&ServiceName| status.service(name).is_some_and(|it| it.state == ServiceState::Started);
+        let first = asked.keys().find(is_started).cloned();
+        let (name, answers) = first.and_then(|name| asked.remove_entry(&name)).or_else(|| {
+            calm_after.is_none_or(|after| Instant::now() >= after).then_some(())?;
+            Some((ledger.next_due(queue, &status, &me, at)?, Vec::new()))
+        })?;
+        let (conf, shown) = (conf.clone()?, status.service(&name)?);
+        let last = ledger
+            .members
+            .get(&me)
+            .and_then(|own| own.trials.get(&name))
+            .map(|(it, _)| TrialReport { at, ..it.clone() });
+        let (role, version, is_owner) = (ledger.role(shown, &me, at), conf.version, shown.owner.as_ref() == Some(&me));
+        ledger.note_attempt(&name, role.clone(), at);
+        let failed_run = ledger.failed_runs.all.get(&name).filter(|_| !is_owner).map(|run| run.text.clone());
+        let trial = Trial {
+            is_of_edit: false,
+            service: conf.service(&name)?.clone(),
+            conf,
+            role,
+            earlier: None,
+            started: shown.last_transition,
+            runs: self.agents.runs.clone(),
+            times: self.agents.times.clone(),
+            places: self.options.places.clone(),
+            cgroups: self.options.cgroups.clone().ok(),
+        };
+        let served = served.of(&trial.service).filter(|_| !is_owner);
+        let (abort, done) = (CancellationToken::new(), self.beside.clone());
+        *running = Some((name.clone(), abort.clone()));
+        let accepted: Vec<_> = status.evidence.iter().flat_map(|it| &it.accepted).map(|it| it.key.clone()).collect();
+        let files = self.files.watch.before_trial(&name);
+        self.tasks.spawn(async move {
+            files.await;
+            let report = abort.run_until_cancelled(Box::pin(trial.run_after_earlier())).await.map(|mut outcome| {
+                outcome.add(failed_run.map(|text| TrialCheck::new(CheckCode::LastStart, text)));
+                outcome.omit_for_older(&me, |check| accepted.contains(&check.key(&name)));
+                TrialReport { at, version, is_owner, outcome, served }
+            });
+            let news = match report {
+                None => EvidenceEvent::Canceled(name, answers),
+                Some(_) if report == last => EvidenceEvent::Tried(Message::Unchanged { service: name, at, answers }),
+                Some(report) => EvidenceEvent::Tried(Message::Trials { reports: vec![(name, report)], answers }),
+            };
+            let _ = done.send(BackgroundResult::Evidence(news)).await;
+        });
+        Some(())
+    }
+
+    pub(super) fn take_evidence(&mut self, news: EvidenceEvent) {
+        let me = self.own_name();
+        match news {
+            EvidenceEvent::Joined(group) => {
+                self.evidence.group = group;
+                self.evidence.ledger.members.retain(|node, _| *node == me);
+            }
+            EvidenceEvent::Group(Event::MembershipChanged { members, joined, .. }) => {
+                let names = Vec::from_iter(members.iter().map(|member| self.name_of(member.node)));
+                self.evidence.ledger.members.retain(|node, _| *node == me || names.contains(node));
+                self.evidence.has_news = true;
+                if !joined.is_empty() {
+                    self.repeat_own(me);
+                }
+            }
+            EvidenceEvent::Group(Event::Delivered { from, payload }) => {
+                // Later releases may send more kinds.
+                if let Ok(message) = serde_json::from_slice(&payload)
+                    && (from.node != self.replication.me || matches!(message, Message::Unheard(_)))
+                {
+                    self.take_message(&self.name_of(from.node), message);
+                }
+            }
+            EvidenceEvent::Group(_) => {}
+            EvidenceEvent::Gathered(facts) => {
+                if self.evidence.ledger.members.entry(me).or_default().facts != facts {
+                    self.share(Message::Facts(facts));
+                }
+            }
+            EvidenceEvent::Predicted(outlooks, took) => {
+                self.evidence.predict_after = Some(Instant::now() + (took * PAUSE_PER_COST).min(REFRESH));
+                if self.evidence.ledger.outlooks != outlooks {
+                    self.evidence.ledger.outlooks = outlooks;
+                    self.status_changes();
+                }
+            }
+            EvidenceEvent::Canceled(service, answers) => {
+                self.evidence.running = None;
+                self.evidence.ledger.try_again(&service);
+                for id in answers {
+                    self.evidence.asked.entry(service.clone()).or_default().push(id);
+                }
+            }
+            EvidenceEvent::Tried(message) => {
+                self.evidence.running = None;
+                self.share(message);
+                self.begin_trial();
+            }
+        }
+    }
+
+    fn repeat_own(&mut self, me: NodeName) {
+        let own = self.evidence.ledger.members.entry(me).or_default();
+        let reports = Vec::from_iter(own.trials.iter().map(|(name, (report, _))| (name.clone(), report.clone())));
+        let rest = [
+            Message::Fencing(own.fencing.clone()),
+            Message::Facts(own.facts.clone()),
+            Message::Unheard(own.unheard.clone()),
+        ];
+        let runs = own.failed_runs.clone().into_iter().map(|(name, text)| Message::FailedRun(name, Some(text)));
+        runs.for_each(|message| self.evidence.multicast(&message));
+        rest.iter().for_each(|message| self.evidence.multicast(message));
+        for some in reports.chunks(TRIALS_PER_MESSAGE) {
+            self.evidence.multicast(&Message::Trials { reports: some.to_vec(), answers: Vec::new() });
+        }
+    }
+
+    /// Sends a message to all members, including this one.
+    pub(super) fn share(&mut self, message: Message) {
+        self.evidence.multicast(&message);
+        self.take_message(&self.own_name(), message);
+    }
+
+    fn take_message(&mut self, from: &NodeName, message: Message) {
+        let (me, now) = (self.own_name(), self.clock.now());
+        match &message {
+            Message::Trials { answers, .. } | Message::Unchanged { answers, .. } if answers.is_empty() => {
+                self.evidence.has_new_trials = true;
+            }
+            _ => self.evidence.has_news = true,
+        }
+        let member = self.evidence.ledger.members.entry(from.clone()).or_default();
+        match message {
+            Message::Fencing(fencing) => {
+                member.fencing = fencing;
+                self.release_held();
+            }
+            Message::FailedRun(service, text) => {
+                member.failed_runs.remove(&service);
+                member.failed_runs.extend(text.map(|text| (service, text)));
+                self.status_changes();
+            }
+            Message::Facts(facts) => member.facts = facts,
+            Message::Unheard(nodes) => member.unheard = nodes,
+            Message::Refresh => {
+                self.files.watch.refresh();
+                self.evidence.gathered = None;
+                self.gather_facts(Instant::now());
+                self.fence_checks.query_again();
+            }
+            Message::Trials { reports, answers } => {
+                for (service, report) in reports {
+                    for held in self.evidence.held.iter_mut().filter(|held| answers.contains(&held.id)) {
+                        held.wanted.remove(&(from.clone(), service.clone()));
+                    }
+                    // It may end a "yes", so it does not wait for further trials.
+                    self.evidence.has_news |=
+                        member.trials.get(&service).is_some_and(|(last, _)| last.outcome != report.outcome);
+                    member.trials.insert(service, (report, now));
+                }
+                self.release_held();
+            }
+            Message::Unchanged { service, at, answers } => {
+                let last = member.trials.remove(&service).map(|(last, _)| (service, TrialReport { at, ..last }));
+                self.take_message(from, Message::Trials { reports: Vec::from_iter(last), answers });
+            }
+            Message::Try { id, wanted } => {
+                for (_, service) in wanted.into_iter().filter(|(node, _)| *node == me) {
+                    self.evidence.asked.entry(service).or_default().push(id.clone());
+                }
+                self.begin_trial();
+            }
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! The driver's part in running systemd units and init scripts: their permits and drop-ins follow the status, and a
+//! recovery by a client check waits for planned work.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
+use engine::{Event, Operation, Run};
+use model::agents::servers::{all_of, unit_of, units_of};
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::{ServiceName, Time};
+use model::rhel6_text::ServiceState;
+use model::status::{ClusterStatus, Phase};
+
+use super::{BackgroundResult, Driver};
+use crate::client_checks::REQUEST_AGAIN_MS;
+use crate::resources::run::lock;
+use crate::resources::systemd::{self, is_needed_by_node, permits, planned_work};
+use crate::resources::without_cluster;
+
+/// What the driver keeps about the configured servers.
+#[derive(Default)]
+pub(super) struct ServerState {
+    permits: PathBuf,
+    /// Only services that have units.
+    units: BTreeMap<ServiceName, Vec<String>>,
+    /// The units of disabled services, which an administrator may start.
+    free: BTreeSet<String>,
+    /// Those that were free, until their service has an owner.
+    were_free: BTreeSet<String>,
+    /// With `allow_leftovers`. A deleted service stays here, because its stop is yet to come.
+    pub(super) with_leftovers: BTreeSet<ServiceName>,
+    may_guard: bool,
+}
+
+impl Drop for ServerState {
+    /// Without this daemon, the node would not learn that the service is enabled elsewhere.
+    fn drop(&mut self) {
+        self.free.iter().for_each(|unit| permits::revoke(&self.permits, unit));
+    }
+}
+
+/// The failure of a client check that no planned work explains.
+pub(super) struct UnplannedFailure {
+    event: Event,
+    service: ServiceName,
+    /// The start of the service that it concerns.
+    started: Option<Time>,
+}
+
+impl Driver {
+    pub(super) fn follow_servers(&mut self, conf: &Conf) {
+        let state = &mut self.servers;
+        state.permits.clone_from(&self.options.places.permits);
+        let units = conf.services.iter().map(|service| (service.name.clone(), units_of(service)));
+        state.units = units.filter(|(_, units)| !units.is_empty() && systemd::is_running()).collect();
+        state.with_leftovers.retain(|name| conf.service(name).is_none());
+        state.with_leftovers.extend(conf.services.iter().filter(|it| it.allows_leftovers).map(|it| it.name.clone()));
+        self.agents.runs.servers().drop_ins.follow(conf, state.may_guard);
+    }
+
+    /// A start permits all units of its service, because they can require each other.
+    pub(super) fn permit_run(&mut self, run: &Run) {
+        if run.operation == Operation::Monitor || !systemd::is_running() {
+            return;
+        }
+        let (state, own) = (&mut self.servers, unit_of(&run.resource));
+        if run.operation == Operation::Stop {
+            return own.iter().for_each(|unit| permits::revoke(&state.permits, unit));
+        }
+        for unit in state.units.get(&run.service).into_iter().flatten().chain(&own) {
+            state.free.remove(unit);
+            state.were_free.remove(unit);
+            permits::grant(&state.permits, unit);
+        }
+    }
+
+    /// Runs in the loop on a fresh status, so it never races with a start here.
+    pub(super) fn follow_permits(&mut self, status: &ClusterStatus) {
+        if !matches!(status.phase, Phase::Member | Phase::Leaving) {
+            return;
+        }
+        self.agents.runs.servers().drop_ins.resume();
+        let state = &mut self.servers;
+        if state.units.is_empty() {
+            return;
+        }
+        let local = status.nodes.iter().find(|node| node.local).map(|node| &node.name);
+        let [mut running, mut owned, mut disabled, mut enabled] = <[BTreeSet<String>; 4]>::default();
+        for service in &status.services {
+            let units = || state.units.get(&service.name).into_iter().flatten().cloned();
+            let is_here = service.owner.is_some() && service.owner.as_ref() == local;
+            owned.extend(units().filter(|_| is_here));
+            running.extend(units().filter(|_| is_here && service.state == ServiceState::Started));
+            let is_free = service.state == ServiceState::Disabled && service.unstopped_on.is_none();
+            if is_free && status.quorum.quorate { &mut disabled } else { &mut enabled }.extend(units());
+        }
+        state.free = &disabled - &enabled;
+        state.were_free = &(&state.were_free | &state.free) - &owned;
+        let granted = permits::granted(&state.permits);
+        (&running | &state.free).difference(&granted).for_each(|unit| permits::grant(&state.permits, unit));
+        granted.difference(&(&owned | &state.free)).for_each(|unit| permits::revoke(&state.permits, unit));
+        let may_guard = self.engine.replicated().is_some_and(|shared| shared.supports(Feature::StartGuards));
+        if std::mem::replace(&mut state.may_guard, may_guard) != may_guard
+            && let Some(conf) = &self.conf.model
+        {
+            self.agents.runs.servers().drop_ins.follow(conf, may_guard);
+        }
+        let frozen = status.services.iter().filter(|service| service.frozen).map(|service| service.name.clone());
+        *lock(&self.agents.runs.servers().frozen) = frozen.collect();
+        self.stop_freed_units(status);
+    }
+
+    /// An administrator or a package may have started a guarded unit here while its service was disabled.
+    fn stop_freed_units(&mut self, status: &ClusterStatus) {
+        let state = &mut self.servers;
+        for service in status.services.iter().filter(|service| service.owner.is_some()) {
+            for unit in state.units.get(&service.name).into_iter().flatten() {
+                let is_guarded = |conf: &Conf| all_of(conf).iter().any(|it| it.unit == *unit && it.is_guarded);
+                if !state.were_free.remove(unit)
+                    || is_needed_by_node(unit)
+                    || !self.conf.model.as_deref().is_some_and(is_guarded)
+                {
+                    continue;
+                }
+                let (runs, unit) = (self.agents.runs.clone(), unit.clone());
+                let allows_leftovers = state.with_leftovers.contains(&service.name);
+                self.tasks.spawn(async move {
+                    if without_cluster::stop_unit(&runs, &unit, allows_leftovers).await.is_err() {
+                        tracing::error!("cannot stop {unit}, although another node runs its service");
+                    }
+                });
+            }
+        }
+    }
+
+    /// Passes the failure of a client check to the engine, unless planned work explains it.
+    pub(super) fn recover_unless_planned(&mut self, event: Event, status: &ClusterStatus) {
+        let Event::ClientCheckFailed { service, .. } = &event else { return self.events.push_back(event) };
+        let silence =
+            self.client_checks.silence(service, self.clock.now()).filter(|silence| *silence < planned_work::LIMIT);
+        let Some((units, silence)) = self.servers.units.get(service).cloned().zip(silence) else {
+            return self.events.push_back(event);
+        };
+        let last_answer = SystemTime::now() - silence;
+        let started = status.service(service).and_then(|service| service.last_transition);
+        let (service, places, done) = (service.clone(), self.options.places.clone(), self.beside.clone());
+        self.tasks.spawn(async move {
+            for unit in &units {
+                if let Some(work) = Box::pin(planned_work::behind_silence(&places, unit, last_answer)).await {
+                    tracing::info!("{service}: the recovery waits, because {work}");
+                    tokio::time::sleep(Duration::from_millis(REQUEST_AGAIN_MS)).await;
+                    return drop(done.send(BackgroundResult::ClientsUnserved(None)).await);
+                }
+            }
+            let _ = done
+                .send(BackgroundResult::ClientsUnserved(Some(Box::new(UnplannedFailure { event, service, started }))))
+                .await;
+        });
+    }
+
+    /// The next status requests the recovery again if the check still fails.
+    pub(super) fn take_unserved(&mut self, failure: Option<Box<UnplannedFailure>>) {
+        let status = self.clients.feed.status();
+        let is_current =
+            |it: &UnplannedFailure| status.service(&it.service).is_some_and(|now| now.last_transition == it.started);
+        match failure {
+            Some(failure) if is_current(&failure) => self.happen(failure.event),
+            _ => self.status_changes(),
+        }
+    }
+}

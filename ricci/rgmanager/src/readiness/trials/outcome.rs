@@ -1,0 +1,245 @@
+//! The results of a trial as members exchange them, and their comparison with those of the owner.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use model::ids::{NodeName, ResourceName};
+use model::sentence;
+use model::sentence::{Sentence, Text};
+use model::status::{CheckCode, CheckResult, CheckSeverity, CheckState};
+use serde::{Deserialize, Serialize};
+
+use super::inputs::Inputs;
+use crate::resources::output::ports::Socket;
+
+/// Of one trial, for each state.
+const RESULTS_MAX: usize = 12;
+
+/// The result of one check, before the comparison. It does not name the node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TrialCheck {
+    code: CheckCode,
+    state: CheckState,
+    text: Text,
+    pub(super) is_certain: bool,
+}
+
+/// How members of d291225a rate what they find.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Weight {
+    Certain,
+    Likely,
+    #[serde(other)]
+    Difference,
+}
+
+/// What the service uses on its owner.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ServiceNeeds {
+    pub(super) tcp: Vec<Socket>,
+    pub(super) udp: Vec<Socket>,
+    pub(super) inputs: BTreeMap<ResourceName, Inputs>,
+    /// The ports that the owner cannot reach on this standby, and the owner's own address.
+    #[serde(skip)]
+    pub(super) blocked: Option<(NodeName, Vec<u16>, Option<IpAddr>)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct TrialOutcome {
+    /// `None` from members of d291225a.
+    checks: Option<Vec<TrialCheck>>,
+    /// The same for those members.
+    findings: Vec<(Weight, Text)>,
+    /// The node's own address in the network of the service.
+    pub(crate) address: Option<IpAddr>,
+    /// From the owner.
+    pub(super) needs: ServiceNeeds,
+    /// From the owner: the standbys that block connections to a port of the service.
+    pub(super) filtered: Vec<(NodeName, u16)>,
+}
+
+impl TrialCheck {
+    pub(crate) fn new(code: CheckCode, text: impl Into<Text>) -> Self {
+        Self { is_certain: code.row().severity == CheckSeverity::Certain, ..Self::with(code.found(), code, text) }
+    }
+
+    pub(super) fn with(state: CheckState, code: CheckCode, text: impl Into<Text>) -> Self {
+        Self { code, state, text: text.into(), is_certain: false }
+    }
+
+    pub(super) fn skipped(code: CheckCode, text: Sentence) -> Self {
+        Self::with(CheckState::NotChecked, code, text)
+    }
+
+    /// It means nothing if the service works with it on the owner.
+    fn is_compared(&self) -> bool {
+        self.state.is_problem()
+            && matches!(self.code.row().severity, CheckSeverity::FailedUnlikeOwner | CheckSeverity::Differs)
+    }
+
+    fn finding(&self) -> Option<(Weight, Text)> {
+        let weight = match self.state {
+            _ if self.is_compared() => Weight::Difference,
+            _ if self.is_certain => Weight::Certain,
+            CheckState::Failed => Weight::Likely,
+            _ if self.code == CheckCode::Whole => {
+                return Some((Weight::Likely, sentence!("not checked: {text}", text = self.text).into()));
+            }
+            _ => return None,
+        };
+        Some((weight, self.text.clone()))
+    }
+}
+
+pub(super) fn blocked(node: &NodeName, port: u16) -> TrialCheck {
+    TrialCheck::new(
+        CheckCode::Firewall,
+        sentence!("connections to port {port} of {node} are blocked; check its firewall", port, node),
+    )
+}
+
+impl TrialOutcome {
+    pub(crate) fn add(&mut self, found: impl IntoIterator<Item = TrialCheck>) {
+        let mut all: Vec<TrialCheck> = self.checks.take().into_iter().flatten().chain(found).collect();
+        all.sort_by_key(|it| (it.state, !it.is_certain, it.is_compared(), it.code != CheckCode::Whole));
+        let (mut kept, mut has_more): (Vec<TrialCheck>, bool) = (Vec::new(), false);
+        for found in all {
+            let is_new = kept.iter().all(|known| known.text != found.text);
+            let has_room = kept.iter().filter(|known| known.state == found.state).count() < RESULTS_MAX;
+            has_more |= is_new && !has_room;
+            kept.extend((is_new && has_room).then_some(found));
+        }
+        let rest = TrialCheck::skipped(CheckCode::Other, sentence!("the rest, because there are too many results"));
+        kept.extend((has_more && !kept.contains(&rest)).then_some(rest));
+        self.findings = kept.iter().filter_map(TrialCheck::finding).collect();
+        self.checks = Some(kept);
+    }
+
+    /// Members of d291225a cannot read the keys of single results, so they do not get those that are accepted.
+    pub(crate) fn omit_for_older(&mut self, node: &NodeName, is_accepted: impl Fn(CheckResult) -> bool) {
+        let open = self.checks.iter().flatten().filter(|it| !is_accepted(CheckResult::new(it.code, node, &it.text)));
+        self.findings = open.filter_map(TrialCheck::finding).collect();
+    }
+
+    /// What has failed, whatever other nodes have found.
+    pub(crate) fn failures(&self) -> Vec<Text> {
+        self.found()
+            .into_iter()
+            .filter(|it| it.state == CheckState::Failed && !it.is_compared())
+            .map(|it| it.text)
+            .collect()
+    }
+
+    pub(super) fn excuses(&self, text: &Text) -> bool {
+        self.checks.iter().flatten().any(|found| found.is_compared() && found.text == *text)
+    }
+
+    pub(crate) fn may_have_problems(&self) -> bool {
+        self.checks.as_ref().is_none_or(|all| all.iter().any(|found| found.state.is_problem()))
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.checks.iter().flatten().all(|found| found.code != CheckCode::Whole)
+    }
+
+    /// For the owner's outcome: what a standby must check.
+    pub(crate) fn needs_of(&self, standby: &NodeName) -> ServiceNeeds {
+        let ports = Some(self.blocked_ports(standby)).filter(|ports| !ports.is_empty());
+        ServiceNeeds { blocked: ports.map(|ports| (standby.clone(), ports, self.address)), ..self.needs.clone() }
+    }
+
+    fn blocked_ports(&self, standby: &NodeName) -> Vec<u16> {
+        self.filtered.iter().filter(|(node, _)| node == standby).map(|(_, port)| *port).collect()
+    }
+
+    fn found(&self) -> Vec<TrialCheck> {
+        let convert = |(weight, text): &(Weight, Text)| match weight {
+            Weight::Certain => TrialCheck::new(CheckCode::Installation, text),
+            Weight::Likely => TrialCheck::new(CheckCode::Other, text),
+            Weight::Difference => TrialCheck::new(CheckCode::Condition, text),
+        };
+        self.checks.clone().unwrap_or_else(|| self.findings.iter().map(convert).collect())
+    }
+
+    /// The results of this node, the most serious first. `owner`: the outcome there, which may be this one.
+    pub(crate) fn results(&self, node: &NodeName, owner: Option<&Self>) -> Vec<CheckResult> {
+        let (mut all, owner) = (self.found(), owner.filter(|owner| owner.is_complete()));
+        if self.checks.is_none() {
+            all.extend(owner.iter().flat_map(|owner| owner.blocked_ports(node)).map(|port| blocked(node, port)));
+            all.push(TrialCheck::skipped(
+                CheckCode::Other,
+                sentence!("whatever the older release on {node} skips", node),
+            ));
+        }
+        if owner.is_none() {
+            let text = sentence!("the ports and files that the owner uses, because its checks have no result");
+            all.push(TrialCheck::skipped(CheckCode::Input, text));
+        }
+        let of_owner = owner.map(Self::found);
+        let compare = |found: TrialCheck| {
+            let is_same = |other: &TrialCheck| other.is_compared() && other.text == found.text;
+            let doubt = match (found.state, &of_owner) {
+                _ if !found.is_compared() => return Some(found),
+                (_, Some(others)) if !others.iter().any(is_same) => return Some(found),
+                (CheckState::Differs, _) => return None,
+                _ => sentence!("whether this prevents a start: {text}", text = found.text),
+            };
+            Some(TrialCheck::skipped(found.code, doubt))
+        };
+        let result = |TrialCheck { code, state, text, is_certain }| CheckResult {
+            state,
+            is_certain,
+            ..CheckResult::new(code, node, text)
+        };
+        let mut results: Vec<CheckResult> = all.into_iter().filter_map(compare).map(result).collect();
+        results.sort_by_key(|result| result.state);
+        results
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use CheckCode::{Condition, Configuration, Input, Requirement, Whole};
+    use CheckState::{Differs, Failed, NotChecked};
+
+    use super::*;
+
+    fn outcome(code: Option<CheckCode>) -> TrialOutcome {
+        let mut outcome = TrialOutcome::default();
+        outcome.add(code.map(|code| TrialCheck::new(code, "broken")));
+        outcome
+    }
+
+    fn states(standby: &TrialOutcome, owner: &TrialOutcome) -> Vec<CheckState> {
+        standby.results(&"node2".into(), Some(owner)).iter().map(|result| result.state).collect()
+    }
+
+    #[test]
+    fn same_result_on_the_owner_excuses_only_guesses() {
+        for (standby, owner, expected) in [
+            (Some(Configuration), Some(Configuration), &[Failed][..]),
+            (Some(Condition), None, &[Failed]),
+            (Some(Condition), Some(Requirement), &[Failed]),
+            (Some(Condition), Some(Condition), &[NotChecked]),
+            (Some(Input), None, &[Differs]),
+            (Some(Input), Some(Input), &[]),
+            (None, Some(Whole), &[NotChecked]),
+        ] {
+            assert_eq!(states(&outcome(standby), &outcome(owner)), expected, "{standby:?} {owner:?}");
+        }
+    }
+
+    #[test]
+    fn members_of_d291225a_read_and_write_findings() {
+        let old = serde_json::json!({ "findings": [["certain", { "text": "broken" }]] });
+        assert_eq!(serde_json::json!(outcome(Some(Configuration)))["findings"], old["findings"]);
+        assert_eq!(states(&serde_json::from_value(old).unwrap(), &outcome(None)), [Failed, NotChecked]);
+        let mut accepted = outcome(Some(Configuration));
+        accepted.add([TrialCheck::new(Requirement, "later")]);
+        accepted.omit_for_older(&"node2".into(), |check| check.code == Configuration);
+        assert_eq!(accepted.findings, [(Weight::Likely, "later".into())]);
+    }
+}

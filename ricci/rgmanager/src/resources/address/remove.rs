@@ -1,0 +1,74 @@
+//! Removes an address that its agent has left on the node. Without a route to the subnet, as on a link that is set
+//! down, the stop of IPaddr2 reports success and does nothing.
+
+use std::fs::File;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr};
+use std::os::fd::AsFd as _;
+
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+
+use crate::machine::netlink::{self, Link, OwnAddress};
+use crate::resources::address::probe;
+use crate::resources::run::RunSpec;
+
+/// Called after a successful stop.
+pub(crate) fn remove_leftover(spec: &RunSpec) -> io::Result<()> {
+    let Some(address) = probe::address_of(spec) else { return Ok(()) };
+    let Some(name) = parameter(spec, "network_namespace") else { return remove(spec, address) };
+    let namespace = match File::open(format!("/run/netns/{name}")) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        other => other?,
+    };
+    std::thread::scope(|scope| {
+        let inside = std::thread::Builder::new().spawn_scoped(scope, || {
+            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
+            remove(spec, address)
+        });
+        inside?.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+fn remove(spec: &RunSpec, address: IpAddr) -> io::Result<()> {
+    let all = netlink::addresses()?;
+    for own in all.iter().filter(|own| own.address == address && has_prefix(spec, own.prefix)) {
+        let is_its_link = |link: &Link| link.index == own.index && may_be_on(spec, own, link);
+        let Some(link) = netlink::links()?.into_iter().find(is_its_link) else { continue };
+        tracing::warn!("removing {address} from {}, because its agent has left it there", link.name);
+        keep_secondaries(own, &all, &link)?;
+        // A network manager can remove it at the same time.
+        if let Err(error) = netlink::remove(own)
+            && netlink::addresses()?.iter().any(|other| (other.address, other.index) == (address, own.index))
+        {
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+fn parameter<'a>(spec: &'a RunSpec, name: &str) -> Option<&'a str> {
+    spec.parameters.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+}
+
+fn has_prefix(spec: &RunSpec, prefix: u8) -> bool {
+    let length = |mask: &str| mask.parse().ok().or_else(|| Some(mask.parse::<Ipv4Addr>().ok()?.to_bits().count_ones()));
+    let mask = parameter(spec, "cidr_netmask").or_else(|| parameter(spec, "netmask"));
+    mask.and_then(length).is_none_or(|wanted| wanted == u32::from(prefix))
+}
+
+/// The real server of a balancer keeps the address, without a subnet, on a link without neighbours.
+fn may_be_on(spec: &RunSpec, own: &OwnAddress, link: &Link) -> bool {
+    let has_subnet = own.prefix < if own.address.is_ipv4() { 32 } else { 128 };
+    let is_likely = link.has_neighbours() || (has_subnet && link.name != "lo");
+    // `nic` can end with a label.
+    parameter(spec, "nic").map_or(is_likely, |nic| nic.split(':').next() == Some(&link.name))
+}
+
+/// The setting stays, because another stop may rely on it at the same time.
+fn keep_secondaries(own: &OwnAddress, all: &[OwnAddress], link: &Link) -> io::Result<()> {
+    if !own.has_secondaries(all) {
+        return Ok(());
+    }
+    tracing::info!("setting promote_secondaries on {}, to keep its other addresses", link.name);
+    std::fs::write(format!("/proc/sys/net/ipv4/conf/{}/promote_secondaries", link.name), "1")
+}

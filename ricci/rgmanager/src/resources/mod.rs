@@ -1,0 +1,20 @@
+//! Starts, stops and checks resources: OCF agents, init scripts and systemd units, and what the daemon does around
+//! them.
+
+pub mod address;
+pub mod agents;
+pub(crate) mod crm_tools;
+mod file_system_check;
+pub mod kernel_events;
+mod migration;
+pub(crate) mod mounts;
+pub mod orphaned_agents;
+pub mod output;
+pub mod paths;
+pub(crate) mod plan;
+pub(crate) mod replicas;
+pub mod run;
+pub mod started_services;
+pub mod systemd;
+pub(crate) mod timeouts;
+pub mod without_cluster;

@@ -1,0 +1,4 @@
+//! The command line of `ricci`, and its subcommands.
+
+pub mod arguments;
+pub mod commands;

@@ -1,0 +1,142 @@
+//! Compares the files of two nodes without copying any: the proposed paths that a service does not declare, and the
+//! paths of a review.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use management::wire::service_files::{Programs, file_list, sync_command};
+use model::conf::services::service_files::{FileSet, is_within, write_paths};
+use model::feature::Feature;
+use model::ids::NodeName;
+use model::rhel6_text::shell_word;
+use model::sentence;
+use rgmanager::service_files::normalize::ContentSummary;
+use rgmanager::service_files::rules::{DifferenceKind, compare};
+use rgmanager::service_files::version::changed;
+use rgmanager::service_files::watch::{ScanResponse, ScanTrigger};
+use rgmanager::service_files::{Result, proposal};
+
+use super::context::{Context, Proposal, lock};
+use super::peer::{Listing, Question};
+
+const PROPOSAL_LIFE: Duration = Duration::from_secs(600);
+const REVIEW_LIFE: Duration = Duration::from_secs(300);
+/// So many paths fit into one request.
+const PATHS_PER_QUESTION: usize = 200;
+
+/// The paths that other members may compare.
+async fn open_paths(ctx: &Context, reviewed: Option<FileSet>, is_asked: bool) -> Result<FileSet> {
+    if let Some(files) = reviewed {
+        let is_open =
+            lock(&ctx.kept.reviewed).as_ref().is_some_and(|(open, at)| *open == files && at.elapsed() < REVIEW_LIFE);
+        return if is_open { Ok(files) } else { Err(sentence!("another review has begun; try again")) };
+    }
+    let is_valid = |Proposal { files, declared, at, .. }: &Proposal| {
+        at.elapsed() < PROPOSAL_LIFE && *declared == ctx.files && files.objection(&ctx.conf, &ctx.name).is_none()
+    };
+    if let Some(kept) = lock(&ctx.kept.proposed).clone().filter(|kept| !is_asked && is_valid(kept)) {
+        return Ok(kept.files);
+    }
+    let programs = ctx.conf.service(&ctx.name).map(Programs::of).unwrap_or_default();
+    let mut files = undeclared(ctx, Box::pin(proposal::propose(&programs, ctx.allows())).await?);
+    let proposed = ctx.replica(move |replica, ctx| {
+        let disk = replica.scan(&ctx.files).unwrap_or_default();
+        let linked = proposal::behind_links(&files, (&ctx.files, &disk), ctx.allows());
+        files.paths.extend(linked.clone());
+        Ok(Proposal { files, linked, declared: ctx.files.clone(), at: Instant::now() })
+    });
+    let proposed = proposed.await?;
+    Ok(lock(&ctx.kept.proposed).insert(proposed).files.clone())
+}
+
+fn is_declared(ctx: &Context, path: &str) -> bool {
+    ctx.files.paths.iter().any(|root| is_within(path, root))
+}
+
+fn undeclared(ctx: &Context, mut files: FileSet) -> FileSet {
+    files.paths.retain(|path| !is_declared(ctx, path));
+    files
+}
+
+pub(super) async fn listing(ctx: &Context, reviewed: Option<FileSet>, is_asked: bool) -> Result<Listing> {
+    let files = open_paths(ctx, reviewed, is_asked).await?;
+    let linked = lock(&ctx.kept.proposed).as_ref().map(|kept| kept.linked.clone()).unwrap_or_default();
+    Ok(Listing { linked, tree: ctx.scanned(&files, |_, tree| Ok(tree)).await?, files, names: ctx.own_names() })
+}
+
+pub(super) async fn meanings(
+    ctx: &Context,
+    reviewed: Option<FileSet>,
+    paths: Vec<String>,
+    names: &BTreeSet<String>,
+) -> Result<Vec<ContentSummary>> {
+    meanings_in(ctx, &open_paths(ctx, reviewed, false).await?, paths, names).await
+}
+
+async fn meanings_in(
+    ctx: &Context,
+    files: &FileSet,
+    paths: Vec<String>,
+    names: &BTreeSet<String>,
+) -> Result<Vec<ContentSummary>> {
+    let names = ctx.node_names(names);
+    ctx.scanned(files, move |scanner, _| paths.iter().map(|path| scanner.meaning(path, &names)).collect()).await
+}
+
+/// The paths that are not equal on another node, and the targets of its links.
+pub(super) async fn with(
+    ctx: &Context,
+    node: &NodeName,
+    reviewed: Option<FileSet>,
+    is_asked: bool,
+) -> Result<(Vec<(String, DifferenceKind)>, BTreeSet<String>)> {
+    let Listing { files, linked, tree, names } =
+        ctx.ask(node, Question::Listing { reviewed: reviewed.clone(), is_asked }).await?;
+    let (disk, mut found) = (ctx.scanned(&files, |_, tree| Ok(tree)).await?, Vec::new());
+    for paths in changed(&disk, &tree).chunks(PATHS_PER_QUESTION) {
+        let question = Question::Meanings { reviewed: reviewed.clone(), paths: paths.to_vec(), names: ctx.own_names() };
+        let theirs: Vec<ContentSummary> = ctx.ask(node, question).await?;
+        for ((path, own), their) in
+            paths.iter().zip(meanings_in(ctx, &files, paths.to_vec(), &names).await?).zip(theirs)
+        {
+            found.push((path.clone(), compare((disk.get(path), own), (tree.get(path), their))));
+        }
+    }
+    Ok((found, linked))
+}
+
+pub(super) fn those(found: &[(String, DifferenceKind)], kinds: &[DifferenceKind]) -> Vec<String> {
+    found.iter().filter(|(_, likeness)| kinds.contains(likeness)).map(|(path, _)| path.clone()).collect()
+}
+
+pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: ScanTrigger) -> Result<ScanResponse> {
+    let evidence = ctx.shown().and_then(|service| service.evidence.as_ref());
+    let is_standby = evidence.is_some_and(|evidence| evidence.standbys.iter().any(|standby| standby.node == ctx.me));
+    if !ctx.status.supports(Feature::ServiceFiles) || !is_standby {
+        return Ok(ScanResponse::Fine);
+    }
+    let (found, mut linked) = Box::pin(with(ctx, owner, None, occasion != ScanTrigger::Routine)).await?;
+    let mut paths = those(&found, &[DifferenceKind::Settings, DifferenceKind::OfNode { differs: true }]);
+    paths.retain(|path| !is_declared(ctx, path));
+    if paths.is_empty() {
+        return Ok(ScanResponse::Fine);
+    }
+    let (name, node, mut command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
+    linked.retain(|root| paths.iter().any(|path| is_within(path, root)));
+    command.extend(
+        write_paths(&(&ctx.files.paths | &linked)).map(|paths| format!(" paths=proposed,{}", shell_word(&paths))),
+    );
+    Ok(ScanResponse::Problem {
+        cause: sentence!(
+            "{node} has other settings for {name} than {owner}: {files}",
+            node,
+            name,
+            owner,
+            files = file_list(&paths)
+        ),
+        remedy: sentence!(
+            "If that is intended, add the comment node-specific to the file. To have the files follow the service, run: {command}",
+            command
+        ),
+    })
+}

@@ -1,0 +1,78 @@
+//! The problems of files that only an administrator can settle, each with its remedy.
+
+use management::wire::service_files::{file_list, sync_command};
+use model::ids::NodeName;
+use model::rhel6_text::shell_word;
+use model::sentence;
+use rgmanager::service_files::rules::{Conflict, Plan};
+use rgmanager::service_files::version::Version;
+use rgmanager::service_files::watch::ScanResponse;
+
+use super::context::Context;
+
+/// `node` has not taken the version of `owner`, which is the present or the former one.
+pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan, version: &Version) -> ScanResponse {
+    if plan.held.is_empty() {
+        return ScanResponse::Fine;
+    }
+    let (name, files) = (ctx.name.bare(), file_list(&plan.held));
+    let mut cause = sentence!(
+        "{node} has other settings for {name} than {owner} in files that name a node, and are not copied: {files}",
+        node,
+        name,
+        owner,
+        files
+    );
+    if !plan.take.is_empty() {
+        cause = sentence!("{cause}; the changes to {files} wait for them", cause, files = file_list(&plan.take));
+    }
+    // The command would delete these on every node.
+    let absent: Vec<String> = plan.held.iter().filter(|path| !version.tree.contains_key(*path)).cloned().collect();
+    let remedy = if absent.is_empty() {
+        let source = if ctx.is_member(owner) {
+            sync_command(&ctx.name, owner)
+        } else {
+            format!("{} version={}", sync_command(&ctx.name, node), version.id())
+        };
+        sentence!(
+            "Make the change on both nodes, or add the comment node-specific. To copy such a file as it is, run: {command}",
+            command = format!("{source} also={}", shell_word(plan.held.join(",")))
+        )
+    } else {
+        sentence!(
+            "{owner} does not have {files}. Create such a file there, delete it on {node}, or add the comment node-specific.",
+            owner,
+            files = file_list(&absent),
+            node
+        )
+    };
+    ScanResponse::Problem { cause, remedy }
+}
+
+/// `from`: the node whose files the advice proposes.
+pub(super) fn of_conflict(
+    ctx: &Context,
+    [node, owner, from]: [&NodeName; 3],
+    conflict: Conflict,
+    paths: &[String],
+) -> ScanResponse {
+    let (name, files) = (ctx.name.bare(), file_list(paths));
+    let cause = match conflict {
+        Conflict::Edited => {
+            sentence!("{node} has changes to the files of {name} that {owner} lacks: {files}", node, name, owner, files)
+        }
+        Conflict::Newer => {
+            sentence!("{name} runs on {owner} with older files than {node} has: {files}", name, owner, node, files)
+        }
+        Conflict::Forked => {
+            sentence!("The files of {name} were changed on both {owner} and {node}: {files}", name, owner, node, files)
+        }
+    };
+    let remedy = sentence!(
+        "{node} gets no files until you choose whose count; the others are kept as a version. For those of {from}, run: {command}",
+        node,
+        from,
+        command = sync_command(&ctx.name, from)
+    );
+    ScanResponse::Problem { cause, remedy }
+}

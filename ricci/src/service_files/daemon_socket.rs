@@ -1,0 +1,92 @@
+//! The socket on which rgmanager asks for a look at the files of a service.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rgmanager::service_files::Result;
+use rgmanager::service_files::store::Store;
+use rgmanager::service_files::watch::{MESSAGE_BYTES_MAX, ScanRequest, ScanResponse, ScanTrigger, socket_beside};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{UnixListener, UnixStream};
+
+use super::context::{Context, STATUS_LIFE};
+use super::{comparison, owner, standby};
+use crate::app::App;
+
+/// For the proposed paths that a declaration leaves out.
+const COMPARE_EVERY: Duration = Duration::from_secs(60);
+const REQUEST_WAIT: Duration = Duration::from_secs(10);
+/// A task saves its declaration within this time, or has ended.
+const EXPECTED_LIFE: Duration = Duration::from_secs(330);
+
+/// Runs as long as ricci.
+pub(crate) async fn listen(app: Arc<App>) {
+    for store in Store::all(&app.options.cluster_state_dir, &app.options.socket) {
+        if let Err(why) = Box::pin(store.undo()).await {
+            tracing::error!("cannot undo a partial copy of files: {why}");
+        }
+    }
+    let path = socket_beside(&app.options.socket);
+    drop(std::fs::remove_file(&path));
+    let restrict =
+        |listener| std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).map(|()| listener);
+    let listener = match UnixListener::bind(&path).and_then(restrict) {
+        Ok(listener) => listener,
+        Err(error) => {
+            return tracing::warn!("cannot listen on {}, so no files follow their services: {error}", path.display());
+        }
+    };
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => drop(tokio::spawn(serve(Arc::clone(&app), stream))),
+            Err(_) => tokio::time::sleep(Duration::from_secs(1)).await,
+        }
+    }
+}
+
+async fn serve(app: Arc<App>, mut stream: UnixStream) -> std::io::Result<()> {
+    let mut request = Vec::new();
+    tokio::time::timeout(REQUEST_WAIT, (&mut stream).take(MESSAGE_BYTES_MAX).read_to_end(&mut request)).await??;
+    let seen = look(app, serde_json::from_slice(&request)?).await;
+    stream.write_all(&serde_json::to_vec(&seen)?).await
+}
+
+/// The look continues if its caller gives up, so that no change stays unfinished.
+pub(super) async fn look(app: Arc<App>, look: ScanRequest) -> ScanResponse {
+    let work = tokio::spawn(async move { Box::pin(by_role(&app, look)).await.unwrap_or_else(ScanResponse::Unchecked) });
+    work.await.unwrap_or_else(|_| ScanResponse::Unchecked(model::sentence!("their test has no result")))
+}
+
+async fn by_role(app: &Arc<App>, ScanRequest { service, occasion }: ScanRequest) -> Result<ScanResponse> {
+    let kept = Context::new(app, &service, STATUS_LIFE).await?.kept;
+    let mut memory = kept.memory.lock().await;
+    let ctx = &Context::new(app, &service, if occasion == ScanTrigger::Routine { STATUS_LIFE } else { Duration::ZERO })
+        .await?;
+    memory.expected.take_if(|(files, since)| *files == ctx.files || since.elapsed() > EXPECTED_LIFE);
+    let Some(owner) = ctx.owner().filter(|owner| ctx.is_member(owner) && memory.expected.is_none()) else {
+        return Ok(if ctx.shown().is_some_and(|service| service.is_enabled()) {
+            ScanResponse::Later
+        } else {
+            ScanResponse::Fine
+        });
+    };
+    if ctx.files.is_empty() {
+        return Box::pin(comparison::look(ctx, owner, occasion)).await;
+    }
+    Box::pin(ctx.store.undo()).await?;
+    if *owner != ctx.me {
+        let seen = Box::pin(standby::look(ctx, &mut memory, owner, occasion)).await?;
+        let is_due = occasion == ScanTrigger::Asked || memory.compared.is_none_or(|at| at.elapsed() > COMPARE_EVERY);
+        if seen != ScanResponse::Fine || occasion == ScanTrigger::Move || !is_due {
+            return Ok(seen);
+        }
+        let rest = Box::pin(comparison::look(ctx, owner, occasion)).await;
+        memory.compared = (rest == Ok(ScanResponse::Fine)).then(Instant::now);
+        return rest;
+    }
+    let seen = Box::pin(owner::look(ctx, &mut memory, occasion)).await;
+    drop(memory);
+    let of_standbys = if occasion == ScanTrigger::Move { owner::hand_over(ctx).await } else { ScanResponse::Fine };
+    if seen == Ok(ScanResponse::Fine) { Ok(of_standbys) } else { seen }
+}

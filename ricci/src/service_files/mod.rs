@@ -1,0 +1,20 @@
+//! Compares and copies the files that follow a service; `rgmanager::service_files` has the rules and the disk.
+//!
+//! rgmanager asks for each look (`daemon_socket`): the `owner` records versions, and a `standby` fetches them from its
+//! `peer`. `comparison` serves files that are not declared, and `steps` the calls of luci and `ccs`. `context` is what
+//! they share.
+
+mod comparison;
+mod conflicts;
+mod context;
+mod daemon_socket;
+mod owner;
+mod peer;
+mod peer_answers;
+mod reviews;
+mod standby;
+mod steps;
+
+pub(super) use daemon_socket::listen;
+pub(super) use peer_answers::answer_peer;
+pub(super) use steps::{compare, history, propose, step};

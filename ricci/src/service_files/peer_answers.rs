@@ -1,0 +1,116 @@
+//! Answers the questions of other members. Contents leave this node only for the paths of its own cluster.conf.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use model::agents::footprint::{FootprintItem, things};
+use model::conf::services::start_order::start_order;
+use model::ids::NodeName;
+use model::sentence;
+use rgmanager::service_files::Result;
+use rgmanager::service_files::packages::Packages;
+use rgmanager::service_files::replica::Replica;
+use rgmanager::service_files::version::FileEntry;
+use rgmanager::service_files::watch::{ScanRequest, ScanResponse, ScanTrigger};
+use serde::Serialize;
+
+use super::context::{Context, STATUS_LIFE};
+use super::peer::{Envelope, Offer, PROOF_HEADER, Question, TOPIC};
+use super::{comparison, daemon_socket};
+use crate::app::App;
+use crate::cluster::peers::{Confirmation, PeerCall, check_proof};
+use crate::http::problem::ApiError;
+use crate::http::request_body::JsonBody;
+
+pub(crate) async fn answer_peer(
+    State(app): State<Arc<App>>,
+    call: PeerCall,
+    JsonBody(envelope): JsonBody<Envelope>,
+) -> std::result::Result<Response, ApiError> {
+    let (_, own) = check_proof(&app, TOPIC, &envelope.proof).await?;
+    let answer = Box::pin(answer(app, &call, envelope)).await.unwrap_or_else(|why| json::<()>(Err(why)));
+    Ok(([(PROOF_HEADER, own.proof)], answer).into_response())
+}
+
+fn json<T: Serialize>(answer: Result<T>) -> Response {
+    Json(answer).into_response()
+}
+
+async fn require_member(ctx: &Context, call: &PeerCall, from: &NodeName) -> Result<()> {
+    if !ctx.is_member(from) && !ctx.renewed().await?.is_member(from) {
+        return Err(sentence!("{node} is not a member", node = from));
+    }
+    match call.confirmation_by(from).await {
+        Confirmation::Given => Ok(()),
+        Confirmation::Unsupported if has_address_of(ctx, call, from).await? => Ok(()),
+        Confirmation::Unreachable => Err(sentence!("ricci on {node} is not responding", node = from)),
+        Confirmation::Unsupported | Confirmation::Denied => {
+            call.log_refusal();
+            Err(sentence!("ricci on {node} has not confirmed the request", node = from))
+        }
+    }
+}
+
+/// A member of an earlier release calls from whichever address its kernel chooses, even from that of a service.
+async fn has_address_of(ctx: &Context, call: &PeerCall, member: &NodeName) -> Result<bool> {
+    let source = call.caller.address.ip();
+    let is_floating =
+        ctx.conf.services.iter().flat_map(start_order).flat_map(things).any(|it| it == FootprintItem::Address(source));
+    if is_floating || call.comes_from_address_of(member).await {
+        return Ok(true);
+    }
+    let offer: Offer = ctx.ask(member, Question::Offer { known: None }).await?;
+    Ok(offer.names.contains(&source.to_string()))
+}
+
+async fn answer(
+    app: Arc<App>,
+    call: &PeerCall,
+    Envelope { from, service, question, .. }: Envelope,
+) -> Result<Response> {
+    let ctx = &Context::new(&app, &service, STATUS_LIFE).await?;
+    Box::pin(require_member(ctx, call, &from)).await?;
+    call.keep_connection();
+    Ok(match question {
+        Question::Offer { known } => json(ctx.replica(move |replica, ctx| Ok(offer(replica, ctx, known))).await),
+        Question::Contents { id, places } => {
+            json(ctx.replica(move |replica, ctx| contents(replica, ctx, &id, &places)).await)
+        }
+        Question::Listing { reviewed, is_asked } => json(comparison::listing(ctx, reviewed, is_asked).await),
+        Question::Meanings { reviewed, paths, names } => json(comparison::meanings(ctx, reviewed, paths, &names).await),
+        Question::Fetch => {
+            json(Ok(daemon_socket::look(app, ScanRequest { service, occasion: ScanTrigger::Routine }).await))
+        }
+        Question::Follow if ctx.renewed().await?.owner() != Some(&from) => json(Ok(ScanResponse::Later)),
+        Question::Follow => {
+            json(Ok(daemon_socket::look(app, ScanRequest { service, occasion: ScanTrigger::Move }).await))
+        }
+    })
+}
+
+fn offer(replica: &Replica, ctx: &Context, known: Option<String>) -> Offer {
+    let current = replica.current().filter(|current| current.files == ctx.files);
+    let id = current.as_ref().map(|current| current.id().to_owned());
+    Offer {
+        version: current.filter(|_| id != known),
+        id,
+        names: ctx.own_names(),
+        packages: Packages::read().versions(&ctx.files),
+    }
+}
+
+/// `places` is sorted.
+fn contents(replica: &Replica, ctx: &Context, id: &str, places: &[usize]) -> Result<Vec<String>> {
+    let version = replica.version(id)?;
+    let wanted = version
+        .tree
+        .iter()
+        .enumerate()
+        .filter(|(place, (path, _))| places.binary_search(place).is_ok() && ctx.files.covers(path));
+    let digests = wanted.map(|(_, (_, entry))| entry).filter_map(FileEntry::digest);
+    digests.map(|digest| Ok(STANDARD.encode(ctx.store.content(digest)?))).collect()
+}

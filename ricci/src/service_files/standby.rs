@@ -1,0 +1,207 @@
+//! Fetches the version of another node, writes it, tests it, and goes back if it fails here. Nothing is reloaded.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use commands::terminal::clock;
+use management::wire::service_files::{file_list, sync_command};
+use model::ids::NodeName;
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::sentence::{Sentence, Text};
+use node::atomic_files::off_loop;
+use rgmanager::resources::systemd;
+use rgmanager::service_files::Result;
+use rgmanager::service_files::change::interrupted;
+use rgmanager::service_files::packages::Packages;
+use rgmanager::service_files::replica::{IncomingVersion, Replica};
+use rgmanager::service_files::rules::Conflict;
+use rgmanager::service_files::version::Version;
+use rgmanager::service_files::watch::{ScanResponse, ScanTrigger};
+
+use super::conflicts::{of_conflict, of_held};
+use super::context::{Context, ScanHistory, lock};
+use super::peer::{Offer, Question};
+
+/// Each attempt puts the files in place for the time of their test.
+const RETRY: Duration = Duration::from_secs(60);
+
+/// The current version of a node, with its contents in the store. `None`: it has none for the declared paths yet.
+pub(super) async fn fetch(
+    ctx: &Context,
+    memory: &mut ScanHistory,
+    node: &NodeName,
+) -> Result<Option<(Arc<Version>, Offer)>> {
+    memory.offered.take_if(|version| version.files != ctx.files);
+    let known = memory.offered.as_ref().map(|version| version.id().to_owned());
+    let mut offer: Offer = ctx.ask(node, Question::Offer { known }).await?;
+    if let Some(version) = offer.version.take() {
+        memory.offered = None;
+        if !version.fits(&ctx.files) {
+            return Err(sentence!("{node} has other paths in its cluster.conf", node));
+        }
+        let wanted = Arc::clone(&version);
+        let missing = ctx.replica(move |replica, _| {
+            replica.prune(Some(&wanted));
+            Ok(replica.missing(&wanted))
+        });
+        let question = Question::Contents { id: version.id().to_owned(), places: missing.await? };
+        let (texts, store): (Vec<String>, _) = (ctx.ask(node, question).await?, ctx.store.clone());
+        // A content that is damaged is missed when it is needed.
+        off_loop(move || store.add(&texts.iter().flat_map(|text| STANDARD.decode(text)).collect::<Vec<_>>())).await?;
+        memory.offered = Some(version);
+    }
+    Ok(memory.offered.clone().filter(|_| offer.id.is_some()).map(|version| (version, offer)))
+}
+
+/// `adopts`: the version becomes the current one; otherwise its files count as edits.
+pub(super) async fn take(ctx: &Context, taking: IncomingVersion, adopts: bool) -> Result<()> {
+    if taking.plan.take.is_empty() {
+        return ctx.replica(move |replica, _| if adopts { replica.adopt(&taking) } else { Ok(()) }).await;
+    }
+    let (id, files) = (taking.version.id().to_owned(), file_list(&taking.plan.take));
+    if let Err(why) = Box::pin(write_unless_worse(ctx, &taking, adopts)).await {
+        return Box::pin(ctx.store.undo()).await.and(Err(why));
+    }
+    lock(&ctx.kept.reviews).note_copy(&taking);
+    tracing::info!("took version {id} of the files of {}: {files}", ctx.name);
+    Ok(())
+}
+
+/// The former files are tested only if the new ones fail, which is rare.
+async fn write_unless_worse(ctx: &Context, taking: &IncomingVersion, adopts: bool) -> Result<()> {
+    let mut failures = Box::pin(write_and_test(ctx, taking.clone(), adopts, &[])).await?;
+    if !failures.is_empty() {
+        Box::pin(ctx.store.undo()).await?;
+        let before = ctx.test().await?;
+        failures.retain(|failure| !before.contains(failure));
+        if failures.is_empty() {
+            failures = Box::pin(write_and_test(ctx, taking.clone(), adopts, &before)).await?;
+        }
+    }
+    failures.first().map_or(Ok(()), |failure| Err(sentence!("they fail a check: {failure}", failure)))
+}
+
+/// Returns the failures beyond those `before`. Without any, the change is complete.
+async fn write_and_test(ctx: &Context, taking: IncomingVersion, adopts: bool, before: &[Text]) -> Result<Vec<Text>> {
+    // A start after this line changes the mark, and one before it shows in the status.
+    let (start, store) = (ctx.store.last_start(), ctx.store.clone());
+    let now = ctx.renewed().await?;
+    let starts_here = now.owner() == Some(&ctx.me) && now.shown().is_some_and(|it| it.state != ServiceState::Started);
+    if now.owner() != ctx.owner() || now.files != ctx.files || starts_here {
+        return Err(interrupted());
+    }
+    let may_go_on = move || store.last_start() == start;
+    let (written, may_write) = (taking.clone(), may_go_on.clone());
+    let change = ctx.replica(move |replica, _| replica.apply(&written, clock::now(), &may_write)).await?;
+    Box::pin(change.reload_units()).await?;
+    let mut failures = ctx.test().await?;
+    failures.retain(|failure| !before.contains(failure));
+    if failures.is_empty() {
+        ctx.replica(move |replica, _| replica.complete(adopts.then_some(&taking), &change, &may_go_on)).await?;
+    }
+    Ok(failures)
+}
+
+pub(super) async fn look(
+    ctx: &Context,
+    memory: &mut ScanHistory,
+    owner: &NodeName,
+    occasion: ScanTrigger,
+) -> Result<ScanResponse> {
+    memory.edited = None;
+    if !ctx.may_run_on(&ctx.me) {
+        return Ok(ScanResponse::Fine);
+    }
+    // The owner reports why it has no version.
+    let Some((version, offer)) = Box::pin(fetch(ctx, memory, owner)).await? else { return Ok(ScanResponse::Later) };
+    memory.chosen.take_if(|(chosen, at)| version.includes(chosen) || at.elapsed() > RETRY);
+    if memory.chosen.is_some() {
+        return Ok(ScanResponse::Later);
+    }
+    let (names, offered) = (ctx.node_names(&offer.names), Arc::clone(&version));
+    let taking = ctx.replica(move |replica, ctx| replica.plan(&ctx.files, offered, &names, None)).await;
+    let taking = taking.inspect_err(|_| memory.offered = None)?;
+    let (plan, tree) = (taking.plan.clone(), Arc::clone(&version.tree));
+    // What an upgrade has changed on one node is no edit.
+    let upgrade = upgrade(owner, &offer, &plan.take).await;
+    if !plan.is_whole() && (upgrade.is_none() || plan.conflict == Some(Conflict::Newer)) {
+        // The service may have arrived since the status of this look. Then the edits are those of its owner.
+        if ctx.renewed().await?.owner() != Some(owner) {
+            return Ok(ScanResponse::Later);
+        }
+        let owner = owner.clone();
+        return ctx.replica(move |replica, ctx| decline(replica, ctx, &owner, &taking, offer)).await;
+    }
+    memory.rejected.take_if(|(failed, _, at)| {
+        *failed != tree || at.elapsed() > RETRY || occasion != ScanTrigger::Routine || plan.take.is_empty()
+    });
+    let taken = match upgrade.or(memory.rejected.clone().map(|(_, why, _)| why)) {
+        Some(why) => Err(why),
+        None => {
+            take(ctx, taking, true).await.inspect_err(|why| memory.rejected = Some((tree, why.clone(), Instant::now())))
+        }
+    };
+    let is_settled = taken.is_ok();
+    ctx.replica(
+        move |replica, _| {
+            if is_settled { replica.settle() } else { replica.leave_unsettled(&version, offer.names, false) }
+        },
+    )
+    .await?;
+    let (name, node, command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
+    Ok(match taken {
+        Err(why) if plan.take.is_empty() => ScanResponse::Unchecked(why),
+        Err(why) => ScanResponse::Problem {
+            cause: sentence!(
+                "{node} lacks the latest changes to {files} of {name}: {why}",
+                node,
+                files = file_list(&plan.take),
+                name,
+                why
+            ),
+            remedy: sentence!("Remove the cause. The node retries by itself, or at once with: {command}", command),
+        },
+        Ok(()) => ScanResponse::Fine,
+    })
+}
+
+/// Notes that the node does not take a version, and says what an administrator can do.
+fn decline(
+    replica: &mut Replica,
+    ctx: &Context,
+    owner: &NodeName,
+    taking: &IncomingVersion,
+    offer: Offer,
+) -> Result<ScanResponse> {
+    let (IncomingVersion { version, plan, .. }, own) = (taking, replica.current());
+    if plan.conflict == Some(Conflict::Newer) {
+        replica.settle()?;
+    } else {
+        replica.leave_unsettled(version, offer.names, plan.conflict.is_some())?;
+    }
+    Ok(match (plan.conflict, own) {
+        (None, _) => of_held(ctx, [&ctx.me, owner], plan, version),
+        (Some(Conflict::Newer), Some(own)) if !plan.held.is_empty() => of_held(ctx, [owner, &ctx.me], plan, &own),
+        (Some(conflict), own) => {
+            let is_ahead = own.is_some_and(|own| own.number() > version.number());
+            let from = if is_ahead || conflict != Conflict::Forked { &ctx.me } else { owner };
+            of_conflict(ctx, [&ctx.me, owner, from], conflict, &plan.take)
+        }
+    })
+}
+
+/// Why these paths must wait for an upgrade of packages.
+async fn upgrade(owner: &NodeName, offer: &Offer, paths: &[String]) -> Option<Sentence> {
+    if paths.is_empty() {
+        return None;
+    }
+    if systemd::is_dpkg_working() {
+        return Some(sentence!("packages are being installed"));
+    }
+    let packages = off_loop(Packages::read).await;
+    let package = packages.unlike(paths, &offer.packages)?;
+    Some(sentence!("{node} has another version of the package {package}", node = owner, package))
+}

@@ -1,0 +1,6 @@
+//! Tests of `ccs`.
+
+mod editing;
+pub(crate) mod help;
+mod host;
+mod root;

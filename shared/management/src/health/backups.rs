@@ -1,0 +1,137 @@
+//! Problems of backups: times of a database that cannot be restored, now or soon.
+
+use model::ids::NodeName;
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{BackupStatus, CopyRole, CopyStatus, DatabaseStatus, ServiceStatus};
+
+use super::problem::{Problem, ProblemKind};
+use crate::setup::databases::backups::state_text;
+
+fn problem(service: &ServiceStatus, topic: &str, summary: Sentence) -> Problem {
+    let problem = Problem::new(ProblemKind::Backup, &format!("{}/{topic}", service.name), summary);
+    Problem { services: vec![service.name.clone()], ..problem }
+}
+
+/// A database without a primary has a more urgent problem.
+pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut Vec<Problem>) {
+    problems.extend(unfinished_restore(service, database));
+    if let Some((backup, node)) = database.backup().zip(database.primary.as_ref()) {
+        problems.extend(archive(service, backup, node));
+        problems.extend(base_backup(service, backup, node));
+        problems.extend(test(service, database));
+        problems.extend(damaged_pages(service, backup, node));
+        problems.extend(expiry(service, backup, node));
+        let standbys = database.copies.iter().filter(|copy| copy.node != *node && backup.archive_failure.is_none());
+        problems.extend(standbys.filter_map(|copy| standby(service, copy)));
+    }
+}
+
+fn unfinished_restore(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
+    database.copies.iter().find(|copy| copy.figures.has_unfinished_restore && database.primary.is_none())?;
+    let name = service.name.bare();
+    let advice =
+        sentence!("If its task has ended, repeat the restore, or start the database: clusvcadm -e {name}", name);
+    Some(
+        problem(service, "restore", sentence!("{name} is stopped for a restore that is not finished", name))
+            .advice(advice),
+    )
+}
+
+fn standby(service: &ServiceStatus, copy: &CopyStatus) -> Option<Problem> {
+    let (name, node) = (service.name.bare(), &copy.node);
+    let report = copy.figures.backup.as_ref().filter(|_| copy.role == CopyRole::Streaming)?;
+    let failure = report.archive_failure.as_ref()?;
+    let problem =
+        problem(service, node.as_str(), sentence!("{node} could not continue the backups of {name}", node, name))
+            .cause(&failure.why)
+            .since(failure.at)
+            .advice(sentence!("Give it pgBackRest and the same access to the repository as the primary."));
+    Some(Problem { nodes: vec![node.clone()], ..problem })
+}
+
+fn archive(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
+    let name = service.name.bare();
+    Some(match &backup.archive_failure {
+        Some(failure) => problem(service, "archive", sentence!("The log of {name} is not being archived", name))
+            .cause(&failure.why)
+            .since(failure.at)
+            .next(match backup.room_minutes.map(state_text::minutes) {
+                Some(time) => sentence!(
+                    "New commits cannot be restored. At this rate, the disk of {node} is full in about {time}.",
+                    node,
+                    time
+                ),
+                None => sentence!("New commits cannot be restored, and the log fills the disk of the primary."),
+            })
+            .advice(sentence!(
+                "Repair the repository, or choose another one: ccs -h {node} --setbackup {name} repository=…",
+                node,
+                name
+            )),
+        None if backup.has_hole => problem(service, "hole", sentence!("The archive of {name} has a hole", name))
+            .cause(sentence!("these times can be restored: {periods}", periods = state_text::periods(&backup.periods)))
+            .next(sentence!("A new backup follows by itself. Times after its end can be restored again.")),
+        None => return None,
+    })
+}
+
+fn base_backup(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
+    let name = service.name.bare();
+    let problem = match &backup.failure {
+        Some(failure) => {
+            problem(service, "backup", sentence!("The last backup of {name} failed", name)).cause(&failure.why)
+        }
+        None if backup.is_overdue => {
+            problem(service, "backup", sentence!("The backup of {name} is overdue", name)).since(backup.next)
+        }
+        None => return None,
+    };
+    Some(problem.advice(retry_advice(name, node)))
+}
+
+fn retry_advice(name: &str, node: &NodeName) -> Sentence {
+    sentence!(
+        "Remove the cause; the primary retries by itself. To retry now: ccs -h {node} --runbackup {name}",
+        node,
+        name
+    )
+}
+
+fn damaged_pages(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
+    let (name, last) = (service.name.bare(), backup.last.as_ref().filter(|last| last.has_page_errors)?);
+    let advice = sentence!(
+        "Check the disk of the primary. Switch to a standby, rebuild the former primary, then run: ccs -h {node} --runbackup {name}",
+        node,
+        name
+    );
+    let problem = problem(service, "pages", sentence!("The last backup of {name} has found damaged pages", name))
+        .since(last.finished)
+        .next(sentence!("The last sound backup and all later ones are kept, so the repository grows."));
+    Some(problem.advice(advice))
+}
+
+/// It has another kind, because the database can still be restored.
+fn expiry(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
+    let (name, failure) = (service.name.bare(), backup.expiry_failure.as_ref()?);
+    let summary = sentence!("Old backups of {name} cannot be deleted", name);
+    let problem = Problem::new(ProblemKind::Upkeep, &format!("{}/expiry", service.name), summary)
+        .cause(&failure.why)
+        .since(failure.at)
+        .next(sentence!("Backups continue until the repository is full."))
+        .advice(retry_advice(name, node));
+    Some(Problem { services: vec![service.name.clone()], ..problem })
+}
+
+fn test(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
+    let (name, (node, test)) = (service.name.bare(), database.restore_test().filter(|_| database.tested().is_none())?);
+    let problem = problem(service, "test", sentence!("The last test restore of {name} failed on {node}", name, node))
+        .cause(test.failure.as_ref()?)
+        .since(test.at)
+        .advice(sentence!(
+            "Remove the cause or make a new backup, then test again: ccs -h {node} --testrestore {name}",
+            node,
+            name
+        ));
+    Some(Problem { nodes: vec![node.clone()], ..problem })
+}

@@ -1,0 +1,138 @@
+//! Problems that the nodes measure on their copies of a database: its history, its disk, its needs and its settings.
+
+use std::collections::BTreeSet;
+
+use model::conf::services::databases::DatabaseKind;
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{CopyStatus, DatabaseStatus, LocalSetting, ServiceStatus};
+
+use super::problem::{Problem, ProblemKind};
+use crate::setup::databases::state_text::bytes_text;
+
+#[derive(Clone, Copy)]
+struct CopyContext<'a> {
+    service: &'a ServiceStatus,
+    database: &'a DatabaseStatus,
+    copy: &'a CopyStatus,
+}
+
+pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut Vec<Problem>) {
+    for copy in &database.copies {
+        let subject = CopyContext { service, database, copy };
+        problems.extend([subject.stray(), subject.disk(), subject.lacks(), subject.settings()].into_iter().flatten());
+    }
+}
+
+/// A word for the shell.
+fn quoted(word: &str) -> String {
+    let is_plain = word.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.,:/=%+@".contains(letter));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
+}
+
+impl CopyContext<'_> {
+    fn problem(self, topic: &str, summary: Sentence) -> Problem {
+        let (service, node) = (&self.service.name, &self.copy.node);
+        let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{service}/{node}/{topic}"), summary);
+        Problem { nodes: vec![node.clone()], services: vec![service.clone()], ..problem }
+    }
+
+    fn stray(self) -> Option<Problem> {
+        let (name, node, figures) = (self.service.name.bare(), &self.copy.node, &self.copy.figures);
+        let summary =
+            sentence!("The copy of {name} on {node} was promoted or changed outside of the cluster", name, node);
+        let problem = self.problem("stray", summary);
+        if figures.is_stray {
+            let next = sentence!("This copy is not promoted. The primary sends a new one, and the old folder is kept.");
+            return Some(
+                problem
+                    .next(next)
+                    .advice(sentence!("To switch the primary, use only: clusvcadm -r {name} -m NODE", name)),
+            );
+        }
+        let folder = figures.stray_folder.as_ref()?;
+        Some(
+            problem.advice(sentence!(
+                "Its data is kept in {folder}. Save what you need, then delete that folder.",
+                folder
+            )),
+        )
+    }
+
+    fn disk(self) -> Option<Problem> {
+        let (name, node, figures) = (self.service.name.bare(), &self.copy.node, &self.copy.figures);
+        let problem = match &figures.write_error {
+            Some(why) if self.database.primary.as_ref() == Some(node) => self
+                .problem("disk", sentence!("{name} cannot write on {node}", name, node))
+                .error()
+                .cause(why)
+                .next(sentence!("The primary moves as soon as a standby has room and every commit.")),
+            Some(why) => {
+                self.problem("disk", sentence!("The copy of {name} on {node} cannot write", name, node)).cause(why)
+            }
+            None => self
+                .problem("disk", sentence!("The disk of {name} on {node} is nearly full", name, node))
+                .cause(sentence!("{size} free", size = bytes_text(figures.low_space_bytes?))),
+        };
+        Some(problem.advice(sentence!(
+            "Free or add space on {node}, or repair its disk. Do not delete files of the server.",
+            node
+        )))
+    }
+
+    fn lacks(self) -> Option<Problem> {
+        let (name, node, figures) = (self.service.name.bare(), &self.copy.node, &self.copy.figures);
+        let used: BTreeSet<&String> =
+            self.database.copies.iter().flat_map(|it| it.figures.uses.iter().flatten()).collect();
+        let unused = used.into_iter().filter(|it| figures.uses.as_ref().is_some_and(|own| !own.contains(*it)));
+        let missing: Vec<&str> = figures.lacks.iter().chain(unused).map(String::as_str).collect();
+        let advice = match figures.has_other_collation {
+            true => sentence!(
+                "Give all nodes the same release of the distribution. Then rebuild the indexes on the node of the primary: ricci reindex {name}",
+                name
+            ),
+            false => sentence!("Install and configure the server in the same way on all nodes."),
+        };
+        let summary = sentence!("{node} lacks what {name} needs as the primary", node, name);
+        let mut problem = self.problem("needs", summary).cause(missing.join("; ")).advice(advice);
+        if figures.has_other_collation && self.database.primary.as_ref() == Some(node) {
+            problem =
+                problem.next(sentence!("The indexes were written with another sort order, so queries can miss rows."));
+        }
+        (!missing.is_empty()).then_some(problem)
+    }
+
+    fn settings(self) -> Option<Problem> {
+        let (name, node, settings) = (self.service.name.bare(), &self.copy.node, &self.copy.figures.local_settings);
+        let word = |it: &LocalSetting| quoted(&format!("{}={}", it.name, it.value));
+        let is_unsafe = settings.iter().any(|it| it.is_unsafe);
+        let shown: Vec<&LocalSetting> = settings.iter().filter(|it| it.is_unsafe == is_unsafe).collect();
+        let undo = match (self.database.kind, &shown.first()?.name) {
+            (DatabaseKind::Postgresql, first) => format!("ALTER SYSTEM RESET {first}; SELECT pg_reload_conf()"),
+            (_, first) => format!("SET GLOBAL {first} = …"),
+        };
+        let values = shown.into_iter().map(word).collect::<Vec<_>>().join(" ");
+        let advice = match is_unsafe {
+            true => sentence!("Commits can be lost with this value. Undo it on {node}: {undo}", node, undo),
+            false => sentence!(
+                "Undo each on {node} ({undo}), or use them on all copies: ccs --setparameter {name} {values}",
+                node,
+                undo,
+                name,
+                values
+            ),
+        };
+        let summary = sentence!("Settings of {name} were changed on {node} outside of the cluster", name, node);
+        Some(self.problem("settings", summary).cause(values).advice(advice))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn value_in_a_command_stays_one_word() {
+        assert_eq!(["work_mem=8MB", "a=$(b) 'c' d"].map(quoted), ["work_mem=8MB", r"'a=$(b) '\''c'\'' d'"]);
+    }
+}

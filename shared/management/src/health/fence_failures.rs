@@ -1,0 +1,54 @@
+//! What the failure of a fence agent means, in plain words. The agents of ClusterLabs share a few messages.
+
+use model::agents::fence_targets::{FenceTarget, fence_target};
+use model::sentence;
+use model::sentence::Text;
+use model::status::FenceDeviceRun;
+
+use super::nodes::telling_line;
+use super::problem::AgentFailure;
+
+const SILENT: [&str; 5] = ["timed out", "no route to host", "connection refused", "unreachable", "connection lost"];
+const REJECTED: [&str; 5] = ["password", "authenticat", "unauthorized", "permission denied", "privileges"];
+
+/// `address`: that of the device, if it has one.
+pub(super) fn explain(run: &FenceDeviceRun, address: Option<&String>) -> AgentFailure {
+    let line = telling_line(&run.output);
+    let has = |words: &[&str]| words.iter().any(|word| line.to_lowercase().contains(word));
+    let device: Text = match address {
+        Some(address) => sentence!("{device} at {address}", device = run.device, address).into(),
+        None => run.device.as_str().into(),
+    };
+    // These messages stand for both faults. A management board has no outlets that could be missing.
+    let is_board = fence_target(&run.agent) == Some(FenceTarget::Board);
+    let meaning = if run.duration_ms == 0 && !line.is_empty() {
+        // rgmanager has refused to run the agent, and gives its own reason.
+        sentence!("{device} was not used: {line}.", device, line)
+    } else if has(&["connect/login"]) || (is_board && has(&["plug status"])) {
+        sentence!("{device} does not answer, or rejects the login.", device)
+    } else if run.left_guest_on() {
+        sentence!(
+            "{device} did not stop the guest. It may be locked, or the user may lack the right to stop it.",
+            device
+        )
+    } else if has(&["waiting to power"]) {
+        sentence!("{device} did not switch the node in time.", device)
+    } else if has(&SILENT) {
+        sentence!("{device} does not answer.", device)
+    } else if has(&REJECTED) {
+        sentence!("{device} rejects the login.", device)
+    } else if has(&["plug status"]) {
+        sentence!("{device} does not report the outlet of the node.", device)
+    } else {
+        sentence!("The fence agent of {device} failed.", device)
+    };
+    AgentFailure { meaning: meaning.into(), output: run.output.trim().to_owned() }
+}
+
+/// Adds advice to a text that quotes the message with which agents of management boards report a wrong password.
+pub fn with_login_advice(text: Text) -> Text {
+    if !text.contains("correct plug status") {
+        return text;
+    }
+    Text::clauses([text, sentence!("check the user name and the password first, then the address and the plug").into()])
+}

@@ -1,0 +1,49 @@
+//! Problems of replicated folders and Compose applications: writes that are on one node only, and nodes that could not
+//! take over.
+
+use model::sentence;
+use model::sentence::Text;
+use model::status::{Alarm, ClusterStatus, FolderProtection, FolderState, FolderStatus, ServiceStatus};
+
+use super::problem::{Problem, ProblemKind};
+use crate::health::prerequisites::{PrerequisiteProblem, lacks};
+use crate::setup::folders::state_text;
+
+/// Runs after the problems of services, so that one that is down gets the right advice.
+pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) {
+    for service in &status.services {
+        for PrerequisiteProblem { name, node, summary, advice, command, .. } in lacks(service) {
+            let advice = command.map_or(advice.clone(), |command| Alarm::remedy_with(advice, command));
+            let is_own = |it: &&mut Problem| it.kind == ProblemKind::ServiceDown && it.services.contains(&service.name);
+            if let Some(down) = problems.iter_mut().find(is_own).filter(|_| service.failure.is_none()) {
+                down.advice = Some(advice.clone().into());
+            }
+            let problem =
+                Problem::new(ProblemKind::ServiceDegraded, &format!("{}/{name}/{node}", service.name), summary)
+                    .advice(advice);
+            problems.push(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem });
+        }
+        problems.extend(service.folders.iter().filter_map(|folder| unprotected(service, folder)));
+    }
+}
+
+fn unprotected(service: &ServiceStatus, folder: &FolderStatus) -> Option<Problem> {
+    let (FolderProtection::Alone(node), name) = (folder.protection(), &folder.name) else { return None };
+    let others = || folder.copies.iter().filter(|copy| copy.node != *node);
+    // Without figures, so that the text does not change every second.
+    let states = others().map(|copy| sentence!("{node}: {role}", node = copy.node, role = state_text::role(copy)));
+    let advice = match others().any(|copy| copy.report.state == FolderState::Copying) {
+        true => sentence!("Keep {node} running until a standby has caught up.", node),
+        false => sentence!("Bring the other copy back into service. It catches up by itself."),
+    };
+    let summary = sentence!("New writes to the folder {name} are only on {node}", name, node);
+    let problem = Problem::new(ProblemKind::Replication, &format!("{}/{name}", service.name), summary)
+        .cause(Text::clauses(states.map(Text::from)))
+        .next(sentence!(
+            "If {node} fails before a standby has caught up, {name} waits for it.",
+            node,
+            name = service.name.bare()
+        ))
+        .advice(advice);
+    Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
+}

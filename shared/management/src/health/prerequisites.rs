@@ -1,0 +1,123 @@
+//! What is wrong with the copies of folders and the images of applications, and the command that repairs it. Health
+//! and diagnosis both show these.
+
+use model::ids::NodeName;
+use model::rhel6_text::shell_word;
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{
+    ApplicationFault, FolderCopy, FolderProtection, FolderState, FolderStatus, NodeFault, ServiceStatus,
+};
+
+/// One fault of one node.
+pub(super) struct PrerequisiteProblem<'a> {
+    /// The code of its diagnosis.
+    pub(super) code: &'static str,
+    /// The folder or the project.
+    pub(super) name: &'a str,
+    pub(super) node: &'a NodeName,
+    pub(super) summary: Sentence,
+    /// If there is a command, this introduces it.
+    pub(super) advice: Sentence,
+    /// For the shell of that node.
+    pub(super) command: Option<String>,
+}
+
+/// None for a copy that catches up by itself, or whose node is offline.
+pub(super) fn lacks(service: &ServiceStatus) -> Vec<PrerequisiteProblem<'_>> {
+    let of_folders = service.folders.iter().flat_map(|it| it.copies.iter().filter_map(move |copy| of_copy(it, copy)));
+    let of_applications = service
+        .applications
+        .iter()
+        .flat_map(|it| it.faults.iter().filter_map(|fault| of_fault(service, &it.project, fault)));
+    of_folders.chain(of_applications).collect()
+}
+
+fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<PrerequisiteProblem<'a>> {
+    let (name, node, word) = (folder.name.as_str(), &copy.node, shell_word(&folder.name));
+    let outdated = || sentence!("The copy of the folder {name} on {node} may lack writes", name, node);
+    let (code, summary, advice, command) = match (copy.report.state, folder.protection()) {
+        (FolderState::DiskFailed, _) => (
+            "folder-disk-failed",
+            sentence!("The disk of the folder {name} has failed on {node}", name, node),
+            sentence!("Repair or replace the disk, then run on {node}:", node),
+            Some(format!("drbdadm attach {word}")),
+        ),
+        (FolderState::Stopped, _) if !copy.report.is_ready => (
+            "folder-stopped",
+            sentence!("DRBD does not replicate the folder {name} on {node}", name, node),
+            sentence!("To repair this, run on {node}:", node),
+            Some(format!("systemctl restart {}", shell_word(format!("drbd@{name}.service")))),
+        ),
+        (FolderState::Disconnected, _) => (
+            "folder-disconnected",
+            sentence!("The folder {name} is disconnected on {node}", name, node),
+            sentence!("After a split brain, choose a copy on the Storage page. Otherwise run on {node}:", node),
+            Some(format!("drbdadm connect {word}")),
+        ),
+        (FolderState::Outdated, FolderProtection::Alone(other)) => {
+            let is_explained = folder.copies.iter().any(|it| it.report.state == FolderState::Disconnected);
+            let advice = sentence!(
+                "It catches up as soon as it reaches {other}. Check the network, and the firewall for TCP port 7788 and up.",
+                other
+            );
+            (!is_explained).then(|| ("folder-outdated", outdated(), advice, None))?
+        }
+        (FolderState::Outdated, _) => (
+            "folder-outdated",
+            outdated(),
+            sentence!(
+                "Bring the other node back. If its copy is lost for good, accept a loss on {node}: drbdadm primary --force {name}",
+                node,
+                name
+            ),
+            None,
+        ),
+        (FolderState::Absent, _) => (
+            "folder-absent",
+            sentence!("{node} has no DRBD resource {name}", node, name),
+            sentence!("Copy /etc/drbd.d from the other node, and give the resource a disk."),
+            None,
+        ),
+        _ => return None,
+    };
+    Some(PrerequisiteProblem { code, name, node, summary, advice, command })
+}
+
+fn of_fault<'a>(
+    service: &ServiceStatus,
+    name: &'a str,
+    NodeFault { node, fault }: &'a NodeFault,
+) -> Option<PrerequisiteProblem<'a>> {
+    let project = if service.applications.len() > 1 { format!(" project={name}") } else { String::new() };
+    let update = |images: &str| {
+        Some(format!(
+            "ccs -h {} --updateapp {} images={images}{project}",
+            shell_word(node),
+            shell_word(service.name.bare())
+        ))
+    };
+    let run = sentence!("To repair this, run on {node}:", node);
+    let (code, summary, advice, command) = match fault {
+        ApplicationFault::NoDocker => (
+            "docker-missing",
+            sentence!("{node} has no Docker with Compose 2", node),
+            sentence!("Install it as on the other nodes."),
+            None,
+        ),
+        ApplicationFault::DockerDown => (
+            "docker-down",
+            sentence!("Docker does not respond on {node}", node),
+            run,
+            Some("systemctl restart docker".to_owned()),
+        ),
+        ApplicationFault::NoImage => {
+            ("image-missing", sentence!("{node} lacks an image of {name}", node, name), run, update("same"))
+        }
+        ApplicationFault::OtherImages => {
+            ("images-differ", sentence!("{name} runs images that only {node} has", name, node), run, update("local"))
+        }
+        ApplicationFault::NotCopied | ApplicationFault::Unknown => return None,
+    };
+    Some(PrerequisiteProblem { code, name, node, summary, advice, command })
+}

@@ -1,0 +1,96 @@
+//! Whether a service would survive the loss of its node, and how much a "yes" is worth: its known exceptions, what was not
+//! checked, and when the standby last ran the service.
+
+use model::conf::services::client_checks::CheckKind;
+use model::ids::NodeName;
+use model::rhel6_text::shell_word;
+use model::sentence;
+use model::sentence::{Sentence, Text};
+use model::status::{CheckCode, CheckResult, CheckState, ClusterStatus, Failure, Fault, NodeTrial, ServiceStatus};
+
+use super::questions::{LastRun, ReadinessAnswer, ReadinessStatus};
+use crate::health::prerequisites::lacks;
+
+pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> ReadinessAnswer {
+    let unknown = |why: Sentence| ReadinessStatus::Unknown.because(why, None);
+    let (Some(cluster), Some(evidence)) = (&status.evidence, &service.evidence) else {
+        return unknown(sentence!("the release on the reporting node does not check standbys"));
+    };
+    if !evidence.is_predicted {
+        return unknown(sentence!("there is no prediction yet"));
+    }
+    if let Some(point) = &evidence.weak_point {
+        return ReadinessStatus::No.because(point.why(), None);
+    }
+    let mut unless: Vec<Text> = evidence.exceptions.iter().map(Fault::sentence).map(Text::from).collect();
+    let Some(node) = &service.owner else {
+        return ReadinessAnswer {
+            unless,
+            ..ReadinessStatus::Yes.because(sentence!("another copy keeps running"), None)
+        };
+    };
+    if let Some(method) = cluster.fails_to_fence(node) {
+        let check = method.check();
+        return ReadinessAnswer { checks: vec![check.clone()], ..ReadinessStatus::No.because(check.text, method.at) };
+    }
+    if let Some(why) = evidence.failed_everywhere() {
+        let checks = evidence.standbys.iter().flat_map(NodeTrial::results).chain(evidence.moving_fault()).collect();
+        return ReadinessAnswer {
+            checks,
+            ..ReadinessStatus::No.because(why, evidence.standbys.first().and_then(|trial| trial.at))
+        };
+    }
+    let Some(trial) = evidence.successor() else {
+        return unknown(match evidence.unfinished() {
+            Some(CheckResult { node, text, .. }) => sentence!("{node} has not checked {text}", node, text),
+            None => sentence!("no standby has reported its checks"),
+        });
+    };
+    let Some(method) = cluster.fences(node) else {
+        return unknown(sentence!("no fence device of {node} has answered", node));
+    };
+    unless.extend(status.doubts(service).into_iter().map(Text::from));
+    let mut checks = status.checks_of_successor(service);
+    checks.extend(evidence.owner.iter().flat_map(NodeTrial::problems));
+    checks.extend([method.check(), clients(service, &trial.node)]);
+    let passed = checks.iter().filter(|check| check.state == CheckState::Passed).map(|check| check.text.clone());
+    let first = Text::from(sentence!("the checks on {node} passed", node = trial.node));
+    let at = trial.at.into_iter().chain(method.at).min();
+    let answer = ReadinessStatus::Yes.because(Text::clauses([first].into_iter().chain(passed)), at);
+    ReadinessAnswer { unless, checks, last_run: Some(last_run(service, trial)), ..answer }
+}
+
+/// Why a node may be unable to take over a service, and whether that is certain. An accepted risk counts, too.
+pub fn take_over_fault(service: &ServiceStatus, node: &NodeName) -> Option<(Text, bool)> {
+    let trials = service.evidence.iter().flat_map(|it| &it.standbys).filter(|trial| trial.node == *node);
+    if let Some(check) = trials.flat_map(NodeTrial::problems).find(|check| check.state == CheckState::Failed) {
+        return Some((check.text, check.is_certain));
+    }
+    let failure = service.ready.iter().find(|it| it.node == *node).and_then(|it| it.failure.as_ref());
+    let lack = || lacks(service).into_iter().find(|lack| lack.node == node).map(|lack| lack.summary);
+    failure.map(Failure::sentence).or_else(lack).map(|why| (why.into(), false))
+}
+
+/// No check of a standby runs the server.
+fn clients(service: &ServiceStatus, node: &NodeName) -> CheckResult {
+    let text = match service.checks.iter().any(|check| check.kind != CheckKind::Tcp.name()) {
+        true => sentence!("what clients would get from {node}, because only a drill shows that", node),
+        false if service.checks.is_empty() => sentence!("what clients get, because there is no client check"),
+        false => sentence!("what clients get, because the client check only opens a port"),
+    };
+    CheckResult::skipped(CheckCode::Clients, node, text)
+}
+
+fn last_run(service: &ServiceStatus, NodeTrial { node, served, .. }: &NodeTrial) -> LastRun {
+    let text = match served {
+        Some(served) if served.had_clients => sentence!("it has served clients on {node}", node),
+        Some(_) => sentence!("it has run on {node}, without a client check", node),
+        None => sentence!("{node} has no record of serving it", node),
+    };
+    let command = format!(
+        "ccs -h {} --rehearse {}",
+        shell_word(node),
+        shell_word(service.name.as_str().trim_start_matches("service:"))
+    );
+    LastRun { text: text.into(), at: served.map(|served| served.at), command }
+}

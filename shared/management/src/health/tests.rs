@@ -1,0 +1,563 @@
+//! Statuses and records in, problems out.
+
+use model::ids::{NodeName, Time};
+use model::status::{ClusterStatus, task_marks};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::health::checks::{self, Check, Finding};
+
+/// Three members, and three services on node1; `change` edits the status as JSON.
+fn status(change: impl FnOnce(&mut Value)) -> ClusterStatus {
+    let node = |id: u32| {
+        json!({ "id": id, "name": format!("node{id}"), "configured": true, "local": id == 1, "online": true,
+                "member": "member" })
+    };
+    let service = |name: &str| {
+        json!({ "name": format!("service:{name}"), "state": "started", "frozen": false, "partial": false,
+                "owner": "node1", "restarts": 0, "reason": { "code": "autostart" }, "resources": [] })
+    };
+    let mut status = json!({
+        "cluster": "alpha", "at": 0, "local": 1, "phase": "member", "locked": false, "waits_for_fencing_of": [],
+        "quorum": { "quorate": true, "votes": 3, "votes_expected": 3 },
+        "nodes": [node(1), node(2), node(3)], "services": [service("db"), service("mail"), service("web")],
+    });
+    change(&mut status);
+    serde_json::from_value(status).unwrap()
+}
+
+fn set(target: &mut Value, fields: &Value) {
+    target.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+}
+
+fn evaluate(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Health {
+    health(&Observation::Live(status), riccis, records, Time(1000))
+}
+
+fn summaries(health: &Health) -> Vec<(Severity, &str)> {
+    health.problems.iter().map(|problem| (problem.severity, &*problem.summary)).collect()
+}
+
+fn device_finding(node: &str) -> (Finding, Time) {
+    let (text, remedy) = (format!("pdu of {node} refuses").into(), "Check pdu.".into());
+    let (node, subject) = (Some(node.into()), "power 0".into());
+    (Finding { check: Check::Fencing, node, subject, severity: checks::Severity::Error, text, remedy }, Time(5))
+}
+
+#[test]
+fn failed_stop_advises_a_second_disable_unless_other_copies_run() {
+    let reason = json!({ "code": "requested", "verb": "disable", "origin": "anna" });
+    for (state, copies) in [("disabled", false), ("started", true)] {
+        let stuck =
+            json!({ "state": state, "copies": copies, "owner": null, "unstopped_on": "node1", "reason": reason });
+        let health = evaluate(&status(|all| set(&mut all["services"][0], &stuck)), &[], &Records::default());
+        let problem = health.problems.iter().find(|it| it.kind == ProblemKind::ServiceDegraded).unwrap();
+        assert_eq!(problem.advice.as_ref().unwrap().contains("disable it again"), !copies);
+        assert_eq!(problem.remedies == [Remedy::Disable { service: "service:db".into() }], !copies);
+    }
+}
+
+#[test]
+fn planned_move_is_no_problem() {
+    let requested = json!({ "code": "requested", "verb": "relocate", "origin": "anna" });
+    let moving = status(|all| {
+        set(&mut all["services"][0], &json!({ "state": "starting", "reason": requested, "last_transition": 1 }))
+    });
+    let health = evaluate(&moving, &[], &Records::default());
+    assert_eq!(health.problems, []);
+    assert_eq!(&*health.headline, "2 of 3 services are running. db is starting: relocate was requested by anna.");
+}
+
+#[test]
+fn node_that_cannot_be_fenced_is_one_problem_with_its_services_its_ricci_and_its_device() {
+    let run =
+        json!({ "device": "pdu", "agent": "fence_apc", "code": 1, "output": "ERROR: no login", "duration_ms": 1 });
+    let last = json!({ "at": 8, "by": "node1", "method": "power", "attempt": 1, "succeeded": false, "devices": [run] });
+    let fencing = json!({ "since": 7, "attempt": 2, "step": "waiting", "last": last, "advice": "" });
+    let status = status(|all| {
+        set(&mut all["nodes"][2], &json!({ "online": false, "member": "victim", "fencing": fencing }));
+        let waits = json!({ "state": "recoverable", "owner": null, "reason": { "code": "node-lost", "node": "node3" },
+                            "waits_for": { "code": "fencing-pending", "nodes": ["node3"] } });
+        set(&mut all["services"][0], &waits);
+        let depends = json!({ "code": "dependency-missing", "service": "service:db" });
+        set(&mut all["services"][2], &json!({ "state": "stopped", "owner": null, "waits_for": depends }));
+    });
+    let node = NodeName::from("node3");
+    let riccis =
+        [Ricci { node: &node, failure: Some((Time(6), "timed out".into())), silence: UnreachableCause::Unreachable }];
+    let health = evaluate(&status, &riccis, &Records { findings: vec![device_finding("node3")], ..Records::default() });
+    assert_eq!(summaries(&health), [(Severity::Error, "2 services are down: node3 cannot be fenced")]);
+    let problem = &health.problems[0];
+    assert_eq!((problem.cause.as_deref(), problem.since), (Some("no login"), Some(Time(7))));
+    assert_eq!(problem.plain_cause().map(Text::as_str), Some("The fence agent of pdu failed."));
+    assert!(problem.advice.as_ref().is_some_and(|advice| advice.ends_with("fence_ack_manual node3")));
+    assert_eq!(problem.remedies, [Remedy::EditFenceDevice { device: "pdu".into() }, Remedy::ConfirmOff { node }]);
+}
+
+#[test]
+fn services_are_not_called_down_while_their_daemon_restarts() {
+    for (member, expected) in [
+        ("grace", (Severity::Warning, "rgmanager on node3 is not running; its services are not checked")),
+        ("victim", (Severity::Error, "db is down: node3 stopped responding")),
+    ] {
+        let fencing = json!({ "since": 7, "attempt": 0, "step": "waiting", "advice": "" });
+        let waits = json!({ "state": "recoverable", "owner": null, "reason": { "code": "node-lost", "node": "node3" },
+                            "waits_for": { "code": "fencing-pending", "nodes": ["node3"] } });
+        let status = status(|all| {
+            set(&mut all["nodes"][2], &json!({ "member": member, "fencing": fencing }));
+            set(&mut all["services"][0], &waits);
+        });
+        assert_eq!(summaries(&evaluate(&status, &[], &Records::default())), [expected]);
+    }
+}
+
+#[test]
+fn messages_of_fence_agents_are_explained() {
+    const NO_PLUG: &str = "Failed: Unable to obtain correct plug status or plug is not available";
+    for (agent, output, meaning) in [
+        ("fence_ipmilan", NO_PLUG, "does not answer, or rejects the login."),
+        ("fence_apc", NO_PLUG, "does not report the outlet of the node."),
+        ("fence_apc", "ERROR: Unable to connect/login to fencing device", "does not answer, or rejects the login."),
+        ("fence_apc", "ERROR: Connection timed out", "does not answer."),
+        ("fence_apc", "Failed: Timed out waiting to power OFF", "did not switch the node in time."),
+        ("fence_redfish", "ERROR: 401 Unauthorized", "rejects the login."),
+    ] {
+        let (device, agent, output) = ("pdu".into(), agent.into(), output.into());
+        let run = model::status::FenceDeviceRun { device, agent, code: Some(1), output, duration_ms: 90 };
+        let told = fence_failures::explain(&run, Some(&"10.0.0.9".to_owned())).meaning;
+        assert_eq!(told.as_str(), format!("pdu at 10.0.0.9 {meaning}"));
+    }
+}
+
+#[test]
+fn planned_work_explains_its_own_node_and_no_other() {
+    let work = TaskActivity {
+        task: "1".into(),
+        kind: WorkKind::Maintenance,
+        activity: "node3 is rebooting".into(),
+        next: Text::default(),
+        since: Time(1),
+        node: Some("node3".into()),
+        service: None,
+    };
+    let (absent, lost) = (json!({ "online": false, "member": "absent" }), json!({ "online": false, "member": "lost" }));
+    for (place, state, headline, needs_action) in [
+        (2, &absent, "Maintenance: node3 is rebooting", false),
+        (1, &absent, "node2 is not in the cluster", true),
+        (2, &lost, "node3 stopped responding", false),
+    ] {
+        let status = status(|all| set(&mut all["nodes"][place], state));
+        let records = Records { unprotected: vec!["node1".into()], ..Records::default() };
+        let health = evaluate(&status, &[], &records).during(&work);
+        let of_node = health.problems.iter().find(|problem| !problem.kind.can_be_accepted()).unwrap();
+        assert_eq!((&*health.headline, of_node.advice.is_some()), (headline, needs_action));
+        assert_eq!((health.others().count(), health.waiting().count()), (0, 1));
+    }
+}
+
+#[test]
+fn lost_quorum_explains_missing_nodes_and_stopped_services_but_not_a_failed_one() {
+    let status = status(|all| {
+        all["quorum"] = json!({ "quorate": false, "votes": 1, "votes_expected": 3 });
+        for place in [1, 2] {
+            set(&mut all["nodes"][place], &json!({ "online": false, "member": "absent" }));
+            set(&mut all["services"][place], &json!({ "state": "stopped", "waits_for": { "code": "not-quorate" } }));
+        }
+        all["services"][0]["state"] = "failed".into();
+    });
+    let expected =
+        [(Severity::Error, "2 services are down: The cluster has no quorum"), (Severity::Error, "db has failed")];
+    assert_eq!(summaries(&evaluate(&status, &[], &Records::default())), expected);
+}
+
+#[test]
+fn services_that_wait_for_the_same_thing_are_one_problem() {
+    let waits = json!({ "state": "stopped", "owner": null, "waits_for": { "code": "no-node-allowed" } });
+    let status = status(|all| (0..3).for_each(|place| set(&mut all["services"][place], &waits)));
+    let expected = "3 services are down: every node is offline, in standby or outside its failover domain";
+    assert_eq!(summaries(&evaluate(&status, &[], &Records::default())), [(Severity::Error, expected)]);
+}
+
+#[test]
+fn first_start_that_waits_for_a_member_advises_on_the_source() {
+    let why = json!({ "cause": "first-start", "nodes": ["node2"] });
+    let database = json!({ "name": "db", "kind": "postgresql", "mode": "sync", "term": 0, "protection": "no-primary",
+                           "waits_for": why, "can_accept_loss": false, "copies": [] });
+    let waits = json!({ "state": "stopped", "owner": null, "waits_for": { "code": "database", "why": why },
+                        "database": database });
+    let is_advised = |member: &str| {
+        let status = status(|all| {
+            set(&mut all["services"][0], &waits);
+            all["nodes"][1]["member"] = member.into();
+        });
+        let health = evaluate(&status, &[], &Records::default());
+        let mut advice = health.problems.iter().filter_map(|problem| problem.advice.as_deref());
+        advice.any(|text| text.starts_with("Check that node2 is in the failover domain of db"))
+    };
+    assert_eq!(["member", "absent"].map(is_advised), [true, false]);
+}
+
+#[test]
+fn advice_for_a_waiting_database_fits_its_nodes() {
+    for (cause, term, member, role, can_accept_loss, expected) in [
+        ("newer-record", 0, "absent", "empty", true, "Bring node2 back."),
+        ("newer-record", 0, "member", "empty", true, "If the database has run on node2,"),
+        ("newer-record", 1, "member", "waiting", true, "To continue now"),
+        ("missing-copies", 1, "member", "empty", false, "No copy has data"),
+    ] {
+        let why = json!({ "cause": cause, "nodes": ["node2"] });
+        let copies = [model::status::CopyStatus {
+            node: "node1".into(),
+            role: serde_json::from_value(role.into()).unwrap(),
+            ..Default::default()
+        }];
+        let database = json!({ "name": "db", "kind": "postgresql", "mode": "sync", "term": term, "copies": copies,
+                               "protection": "no-primary", "waits_for": why, "can_accept_loss": can_accept_loss });
+        let waits = json!({ "state": "stopped", "owner": null, "waits_for": { "code": "database", "why": why },
+                            "database": database });
+        let status = status(|all| {
+            set(&mut all["services"][0], &waits);
+            all["nodes"][1]["member"] = member.into();
+        });
+        let health = evaluate(&status, &[], &Records::default());
+        let advice = Vec::from_iter(health.problems.iter().filter_map(|problem| problem.advice.as_deref()));
+        assert!(advice.iter().any(|text| text.starts_with(expected)), "{expected}: {advice:?}");
+    }
+}
+
+#[test]
+fn faults_beside_running_services_are_warnings() {
+    let alarm =
+        json!({ "kind": "other", "cause": { "id": "disk of node2 is full" }, "remedy": { "id": "x" }, "since": 3 });
+    let status = status(|all| {
+        all["quorum"]["votes_expected"] = 4.into();
+        all["nodes"][1]["alarms"] = json!([alarm]);
+        all["services"][2]["partial"] = true.into();
+    });
+    let node = NodeName::from("node2");
+    let records = Records {
+        findings: vec![device_finding("node1"), device_finding("node2")],
+        unprotected: vec!["node3".into()],
+        unproven: vec![UnprovenMethod { node: "node1".into(), method: "power".into(), failed_at: None }],
+        unpaired: Vec::new(),
+        channels: vec![FailingChannel { name: "ops".into(), error: "refused".into(), since: Time(1) }],
+        ..Records::default()
+    };
+    let health = evaluate(
+        &status,
+        &[Ricci { node: &node, failure: Some((Time(6), "refused".into())), silence: UnreachableCause::Refused }],
+        &records,
+    );
+    let expected = [
+        "web is running without some of its resources",
+        "Only 3 of 4 votes although all nodes are online",
+        "disk of node2 is full",
+        "ricci on node2 is not responding",
+        "pdu of node1 refuses",
+        "No fence method for node3",
+        "Fencing is untested on node1",
+        "Notifications do not reach ops",
+    ];
+    assert_eq!(summaries(&health), expected.map(|summary| (Severity::Warning, summary)));
+    assert_eq!(&*health.headline, "web is running without some of its resources");
+}
+
+#[test]
+fn accepted_finding_counts_again_after_the_end_date_or_when_it_gets_worse() {
+    let (status, (error, since)) = (status(|_| ()), device_finding("node1"));
+    let warning = Finding { severity: checks::Severity::Warning, ..error.clone() };
+    let records = Records { findings: vec![(warning.clone(), since)], ..Records::default() };
+    let key = evaluate(&status, &[], &records).problems[0].key.clone();
+    for (finding, until, expected) in [(&warning, 1001, (0, 1)), (&warning, 1000, (1, 0)), (&error, 1001, (1, 0))] {
+        let acceptance = Acceptance { by: "anna".into(), reason: "ordered".into(), until: Time(until) };
+        let acceptances = [(key.clone(), acceptance)].into();
+        let records = Records { findings: vec![(finding.clone(), since)], acceptances, ..Records::default() };
+        let health = evaluate(&status, &[], &records);
+        assert_eq!((health.problems.len(), health.accepted.len()), expected, "{until}");
+    }
+}
+
+#[test]
+fn accepted_risk_of_nodes_stays_accepted_for_fewer_nodes_but_not_for_others() {
+    let (status, key) = (status(|_| ()), "no-fence-method/node1, node2");
+    for (nodes, is_accepted) in [(&["node1", "node2"][..], true), (&["node2"], true), (&["node2", "node3"], false)] {
+        let acceptance = Acceptance { by: "anna".into(), reason: "ordered".into(), until: Time(1001) };
+        let unprotected = nodes.iter().map(|&node| node.into()).collect();
+        let records = Records { unprotected, acceptances: [(key.to_owned(), acceptance)].into(), ..Records::default() };
+        let health = evaluate(&status, &[], &records);
+        assert_eq!(health.problems.is_empty(), is_accepted, "{nodes:?}");
+        assert!(health.problems.iter().all(|problem| &*problem.summary == "No fence method for node3"));
+        assert_eq!(health.accepted.iter().map(|problem| problem.key.as_str()).collect::<Vec<_>>(), [key]);
+    }
+}
+
+#[test]
+fn reason_of_an_agent_is_quoted_and_not_its_warnings() {
+    let warning = "/usr/sbin/fence_ipmilan:17: DeprecationWarning: 'pipes' is deprecated and slated for removal in Python 3.13\n  \
+        import pipes\n";
+    for (output, reason) in [
+        (
+            "2026-12-19 18:00:00,123 ERROR: Unable to obtain correct plug status or plug is not available\n",
+            "Unable to obtain correct plug status or plug is not available",
+        ),
+        ("Timed out waiting for response\nOperation failed", "Timed out waiting for response"),
+        (
+            "WARNING:root:Parse error\nFailed: You have to enter plug number\nPlease use '-h' for usage",
+            "Failed: You have to enter plug number",
+        ),
+        ("", ""),
+    ] {
+        assert_eq!(telling_line(output), reason);
+        assert_eq!(
+            telling_line(&format!("{warning}{output}")),
+            if reason.is_empty() { warning.lines().next().unwrap_or_default() } else { reason }
+        );
+    }
+}
+
+#[test]
+fn failed_client_check_is_a_problem_with_its_diagnosis() {
+    let with = |frozen: bool, state: &str, reaction: &str| {
+        let check = json!({ "name": "http", "kind": "http", "target": "10.0.0.9:80", "state": state,
+                            "reaction": reaction, "cause": { "text": "refused" } });
+        let status = status(|all| set(&mut all["services"][2], &json!({ "frozen": frozen, "checks": [check] })));
+        evaluate(&status, &[], &Records::default())
+    };
+    for state in ["passed", "waiting", "idle"] {
+        assert_eq!(with(false, state, "report").problems, []);
+    }
+    let hanging = with(false, "no-answer", "recover");
+    assert_eq!(summaries(&hanging), [(Severity::Error, "web does not answer clients")]);
+    assert_eq!((hanging.problems[0].cause.as_deref(), &hanging.problems[0].advice), (Some("refused"), &None));
+    assert_eq!(with(true, "no-answer", "suspended").severity(), Some(Severity::Warning));
+    assert_eq!(
+        with(false, "owner-only", "report").problems[0].advice.as_deref(),
+        Some("Check that the firewall of node1 and the network allow connections to 10.0.0.9:80.")
+    );
+}
+
+#[test]
+fn service_that_keeps_starting_is_an_error_after_its_limit() {
+    let starting = json!({ "state": "starting", "evidence": { "unserved_since": 1000, "limit_ms": 300_000 } });
+    let status = status(|all| set(&mut all["services"][0], &starting));
+    let at = |ms| health(&Observation::Live(&status), &[], &Records::default(), Time(ms));
+    assert_eq!(summaries(&at(301_000)), []);
+    assert_eq!(summaries(&at(301_001)), [(Severity::Error, "db is enabled but not available")]);
+}
+
+#[test]
+fn missing_evidence_is_one_warning_once_it_is_overdue() {
+    let judged = |tried: Option<u64>, state: &str, is_overdue: bool| {
+        let status = status(|all| {
+            all["evidence"] =
+                json!({ "fencing": [{ "node": "node1", "method": "m", "devices": "pdu", "state": state }] });
+            let trial = json!({ "node": "node2", "at": tried, "is_certain": false });
+            for service in all["services"].as_array_mut().unwrap() {
+                service["evidence"] = json!({ "is_predicted": true, "standbys": [trial], "is_overdue": is_overdue });
+            }
+        });
+        let health = evaluate(&status, &[], &Records::default());
+        (health.readiness(&status)[0].survives.verdict, Vec::from_iter(health.problems.iter().map(|it| it.kind)))
+    };
+    assert_eq!(judged(Some(5), "answered", true), (ReadinessStatus::Yes, vec![]));
+    assert_eq!(judged(None, "answered", false), (ReadinessStatus::Unknown, vec![]));
+    assert_eq!(judged(None, "answered", true), (ReadinessStatus::Unknown, vec![ProblemKind::NoEvidence]));
+    assert_eq!(judged(Some(5), "of-a-later-release", true), (ReadinessStatus::Unknown, vec![ProblemKind::NoEvidence]));
+    assert_eq!(judged(Some(5), "silent", false), (ReadinessStatus::No, vec![ProblemKind::Failover]));
+}
+
+#[test]
+fn backups_are_a_warning_until_a_restore_has_passed_or_tests_are_declined() {
+    let judged = |backup: Value| {
+        let mut figures = json!(model::status::CopyFigures::default());
+        figures["backup"] = backup;
+        let copy = json!({ "node": "node1", "role": "primary", "is_witness": false, "can_take_over": true,
+                           "figures": figures });
+        let database = json!({ "name": "db", "kind": "postgresql", "mode": "sync", "term": 1, "primary": "node1",
+                               "protection": "two-nodes", "can_accept_loss": false, "copies": [copy] });
+        let status = status(|all| set(&mut all["services"][0], &json!({ "database": database, "evidence": {} })));
+        let health = evaluate(&status, &[], &Records::default());
+        let answer = health.readiness(&status).remove(0).restorable.unwrap();
+        (answer.verdict, Vec::from_iter(health.problems.iter().map(|it| it.kind)))
+    };
+    assert_eq!(judged(json!({ "checked": 5 })), (ReadinessStatus::Unknown, vec![ProblemKind::NoEvidence]));
+    assert_eq!(judged(json!({ "checked": 5, "tests_weekly": false })), (ReadinessStatus::Unknown, vec![]));
+    assert_eq!(judged(json!({ "checked": 5, "tested": 4 })), (ReadinessStatus::Yes, vec![]));
+    assert_eq!(
+        judged(json!({ "checked": 5, "tested": 4, "has_hole": true })),
+        (ReadinessStatus::No, vec![ProblemKind::Backup])
+    );
+    let growing = json!({ "checked": 5, "tested": 4, "expiry_failure": { "at": 5, "why": "Permission denied" } });
+    assert_eq!(judged(growing), (ReadinessStatus::Yes, vec![ProblemKind::Upkeep]));
+}
+
+#[test]
+fn task_that_left_a_service_disabled_is_a_problem_also_after_a_restart() {
+    use model::attributes::Attributes;
+    use model::status::task_marks::TaskMark;
+    let origin = "root with ccs on node2";
+    let mark = json!({ "id": "a1", "title": "Restore", "origin": origin, "since": 5, "is_running": true });
+    let mut kept = Attributes::default();
+    kept.apply(&serde_json::from_value::<TaskMark>(mark).unwrap().renewal(Time(5))).unwrap();
+    let by = |origin| json!({ "code": "requested", "verb": "disable", "origin": origin });
+    for (at, state, reason, problems) in [
+        (10, "disabled", by(origin), 0),
+        (99_000, "disabled", json!({ "code": "kept-disabled" }), 1),
+        (99_000, "started", by("anna"), 0),
+        (99_000, "disabled", by("anna"), 0),
+    ] {
+        let status = status(|all| {
+            set(all, &json!({ "at": at, "evidence": { "tasks": TaskMark::all(&kept.kept.cluster, Time(at)) } }));
+            set(&mut all["services"][0], &json!({ "state": state, "reason": reason, "last_transition": 9 }));
+        });
+        let expected = vec![(Severity::Error, "An interrupted task has left db disabled"); problems];
+        assert_eq!(summaries(&evaluate(&status, &[], &Records::default())), expected, "{state} {reason}");
+        for change in TaskMark::upkeep(&kept.kept.cluster, &status) {
+            kept.apply(&change).unwrap();
+        }
+    }
+    assert!(kept.is_empty());
+}
+
+#[test]
+fn confirmed_node_keeps_the_time_of_its_failure_and_its_board_is_untested_once_it_answers() {
+    let fenced = json!({ "at": 900, "how": { "how": "acknowledged", "origin": "anna" }, "witnessed_gone": true });
+    let records = Records {
+        losses: [("node3".to_owned(), (Time(100), Time(901)))].into(),
+        unproven: vec![UnprovenMethod { node: "node3".into(), method: "power".into(), failed_at: Some(Time(800)) }],
+        ..Records::default()
+    };
+    let off =
+        status(|all| set(&mut all["nodes"][2], &json!({ "online": false, "member": "absent", "last_fenced": fenced })));
+    let problems = evaluate(&off, &[], &records).problems;
+    assert_eq!((problems[0].since, problems[1].kind), (Some(Time(100)), ProblemKind::FenceMethodFailed));
+    assert!(problems[0].advice.as_ref().unwrap().starts_with("anna confirmed that node3 is off"));
+    let back = status(|all| {
+        let proofs = ["power", "watchdog"].map(|method| json!({ "method": method, "verdict": "failed" }));
+        set(&mut all["nodes"][2], &json!({ "last_fenced": fenced, "fence_proofs": proofs }));
+        let answer = json!({ "node": "node3", "method": "power", "devices": "bmc", "state": "answered", "at": 950 });
+        all["evidence"] = json!({ "fencing": [answer] });
+    });
+    assert_eq!(&*evaluate(&back, &[], &records).headline, "Fence method power needs a new test on node3");
+    let mut records = records;
+    let watchdog = |node: &str| UnprovenMethod { node: node.into(), method: "watchdog".into(), failed_at: None };
+    records.unproven.extend(["node1", "node3"].map(watchdog));
+    assert_eq!(
+        evaluate(&back, &[], &records).problems[0].cause.as_deref().unwrap(),
+        "Fence method watchdog is untested on node1, node3. \
+         Fence method power failed at the last fencing of node3, and its device answers again"
+    );
+}
+
+#[test]
+fn accepting_one_result_accepts_no_other_but_a_key_of_an_earlier_release_covers_all() {
+    use model::status::{CheckCode, CheckResult};
+    let (service, node) = (model::ids::ServiceName::parse("db"), "node2".into());
+    let checks = ["a is missing", "b is missing"].map(|text| CheckResult::new(CheckCode::Input, &node, text));
+    let open = |key: String| {
+        let status = status(|all| {
+            all["evidence"] = json!({ "accepted": [{ "key": key, "by": "", "reason": "", "until": u64::MAX }] });
+            let trial = json!({ "node": node, "at": 5, "is_certain": false, "checks": checks });
+            all["services"][0]["evidence"] = json!({ "is_predicted": true, "standbys": [trial] });
+        });
+        Vec::from_iter(evaluate(&status, &[], &Records::default()).problems.into_iter().filter_map(|it| it.cause))
+    };
+    assert_eq!(open(checks[0].key(&service)), ["b is missing"]);
+    assert_eq!(open("failover/service:db/node".into()), ["a is missing"]);
+    assert!(open("failover/service:db/node2".into()).is_empty());
+}
+
+#[test]
+fn program_of_a_task_does_not_depend_on_the_name_of_its_user() {
+    for (id, is_of_ccs) in [("b85e42a06a72", true), ("0b9d2c1e-5f6a-4c3b-8d7e-1a2b3c4d5e6f", false)] {
+        let mark =
+            json!({ "id": id, "title": "", "origin": "a with ccs on b via luci", "since": 5, "is_running": true });
+        assert_eq!(serde_json::from_value::<task_marks::TaskMark>(mark).unwrap().is_of_ccs(), is_of_ccs);
+    }
+}
+
+#[test]
+fn mark_of_a_task_explains_only_what_that_task_causes() {
+    let (alone, absent) = ("New commits of db are only on node1", "node3 is not in the cluster");
+    for (title, node, planned) in [
+        ("Creating the service db in alpha", None, &[alone][..]),
+        ("Setting up backups of db in alpha", None, &[alone]),
+        ("Setting up backups of web in alpha", None, &[]),
+        ("Adding a node to alpha", None, &[absent]),
+        ("Drill in alpha", Some("node3"), &[alone, absent]),
+    ] {
+        let status = status(|all| {
+            let mark =
+                json!({ "id": "1", "title": title, "node": node, "origin": "anna", "since": 5, "is_running": true });
+            all["evidence"] = json!({ "tasks": [mark] });
+            all["services"][0]["database"] = json!({ "name": "db", "kind": "postgresql", "mode": "sync", "term": 1,
+                "primary": "node1", "protection": "alone", "can_accept_loss": false, "copies": [] });
+            set(&mut all["nodes"][2], &json!({ "online": false, "member": "absent" }));
+        });
+        let health =
+            TaskActivity::of_marks(&status).iter().fold(evaluate(&status, &[], &Records::default()), Health::during);
+        let found = health.problems.iter().filter(|it| it.planned).map(|it| it.summary.as_str());
+        assert_eq!((Vec::from_iter(found).as_slice(), health.problems.len()), (planned, 2), "{title}");
+        assert_eq!(health.headline == "Drill: testing a failure of node3", node.is_some());
+        assert_eq!(health.others().any(|it| it.planned), node.is_some(), "{title}");
+    }
+}
+
+#[test]
+fn silence_of_ricci_has_the_advice_of_its_kind() {
+    let node = NodeName::from("node1");
+    let hazard = diagnosis::no_heartbeats(&"node2".into(), &node, 5404);
+    let status = status(|all| all["evidence"] = json!({ "hazards": [hazard] }));
+    for (silence, headline) in [
+        (UnreachableCause::Refused, "ricci on node1 is not responding"),
+        (UnreachableCause::Unreachable, "luci cannot reach node1"),
+        (UnreachableCause::Unpaired, "node1 is no longer paired with luci"),
+    ] {
+        let riccis = [Ricci { node: &node, failure: Some((Time(6), "why".into())), silence }];
+        let problems = evaluate(&status, &riccis, &Records::default()).problems;
+        assert_eq!((problems[0].summary.as_str(), problems.len()), (headline, 2), "the hazard stays");
+        assert_eq!(problems[0].advice.as_ref().unwrap().contains("restart"), silence == UnreachableCause::Refused);
+        assert_eq!(
+            problems[0].remedies == [Remedy::Pair { node: node.clone() }],
+            silence == UnreachableCause::Unpaired
+        );
+    }
+}
+
+#[test]
+fn method_that_has_just_fenced_its_node_is_not_untested_before_the_node_returns() {
+    for (online, member, kind) in
+        [(false, "absent", ProblemKind::NodeAbsent), (true, "member", ProblemKind::FencingUntested)]
+    {
+        let node =
+            json!({ "online": online, "member": member, "fence_proofs": [{ "method": "m", "verdict": "claimed" }] });
+        let status = status(|all| set(&mut all["nodes"][2], &node));
+        let problems = evaluate(&status, &[], &Records::of_members(&status)).problems;
+        assert_eq!(Vec::from_iter(problems.iter().map(|it| it.kind)), [kind]);
+    }
+}
+
+#[test]
+fn advice_for_lost_data_names_the_commands_that_fit() {
+    for (kind, role, start, can_restore) in [
+        ("postgresql", "empty", "Check that the disks", true),
+        ("postgresql", "offline", "Bring node2 back.", true),
+        ("mariadb", "waiting", "There is other data on node2.", false),
+    ] {
+        let why = json!({ "cause": "missing-copies", "nodes": ["node2"], "has_no_data": true });
+        let copies = [model::status::CopyStatus {
+            node: "node2".into(),
+            role: serde_json::from_value(role.into()).unwrap(),
+            ..Default::default()
+        }];
+        let database = json!({ "name": "db", "kind": kind, "mode": "sync", "term": 0, "copies": copies,
+                               "protection": "no-primary", "waits_for": why, "can_accept_loss": false,
+                               "can_start_empty": true });
+        let waits = json!({ "state": "stopped", "owner": null, "waits_for": { "code": "database", "why": why },
+                            "database": database });
+        let health = evaluate(&status(|all| set(&mut all["services"][0], &waits)), &[], &Records::default());
+        let mut advice = health.problems.iter().filter_map(|problem| problem.advice.as_deref());
+        let advice = advice.find(|text| text.contains("clusvcadm --start-empty")).expect(role);
+        assert!(advice.starts_with(start) && advice.contains("--restoredatabase") == can_restore, "{advice}");
+    }
+}

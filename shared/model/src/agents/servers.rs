@@ -1,0 +1,103 @@
+//! The resources of cluster.conf that systemd can start: units, and installed init scripts.
+
+use std::collections::BTreeMap;
+
+use super::mapping::{self, Runner};
+use crate::conf::edit::{AttributeChanges, ResourceSpec, ServiceSpec};
+use crate::conf::services::overlap::overlapping;
+use crate::conf::services::start_order::start_order;
+use crate::conf::types::{Conf, Resource, Service};
+use crate::ids::ServiceName;
+use crate::sentence;
+use crate::sentence::Sentence;
+
+/// The attribute of a service with which only the cluster starts its units.
+pub const GUARD_STARTS: &str = "guard_starts";
+/// The attribute of a service whose processes may outlive a stop.
+pub const ALLOW_LEFTOVERS: &str = "allow_leftovers";
+
+/// A unit that cluster.conf names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConfiguredServer {
+    pub unit: String,
+    /// The init script, if cluster.conf names that instead.
+    pub script: Option<String>,
+    pub services: Vec<ServiceName>,
+    /// It never runs on a node that does not own its service.
+    pub can_be_guarded: bool,
+    pub is_guarded: bool,
+}
+
+/// systemd has a unit for each script in /etc/init.d: a native one, or one that it generates.
+pub fn unit_of_script(path: &str) -> Option<String> {
+    let name = path.strip_prefix("/etc/init.d/").or_else(|| path.strip_prefix("/etc/rc.d/init.d/"))?;
+    let is_valid =
+        !name.is_empty() && name.chars().all(|letter| letter.is_ascii_alphanumeric() || ":-_.".contains(letter));
+    is_valid.then(|| format!("{}.service", name.strip_suffix(".sh").unwrap_or(name)))
+}
+
+/// The unit of a resource, and its script.
+fn unit_and_script(resource: &Resource) -> Option<(String, Option<String>)> {
+    match mapping::map(resource).ok()?.runner {
+        Runner::Systemd { unit } => Some((unit, None)),
+        Runner::Lsb { script } => Some((unit_of_script(&script)?, Some(script))),
+        Runner::Ocf { .. } | Runner::Builtin => None,
+    }
+}
+
+pub fn unit_of(resource: &Resource) -> Option<String> {
+    unit_and_script(resource).map(|(unit, _)| unit)
+}
+
+pub fn units_of(service: &Service) -> Vec<String> {
+    start_order(service).into_iter().filter_map(unit_of).collect()
+}
+
+pub fn all_of(conf: &Conf) -> Vec<ConfiguredServer> {
+    let mut all: BTreeMap<String, ConfiguredServer> = BTreeMap::new();
+    for service in &conf.services {
+        let anywhere = units_of(&overlapping(service));
+        for (unit, script) in start_order(service).into_iter().filter_map(unit_and_script) {
+            let has_one_node = !service.copies && !anywhere.contains(&unit);
+            let new = ConfiguredServer { unit, script, services: Vec::new(), can_be_guarded: true, is_guarded: true };
+            let server = all.entry(new.unit.clone()).or_insert(new);
+            server.services.push(service.name.clone());
+            server.can_be_guarded &= has_one_node;
+            server.is_guarded &= has_one_node && service.guards_starts;
+        }
+    }
+    all.into_values().collect()
+}
+
+/// A service of this unit that could have a guard, and has none.
+pub fn unguarded_service(conf: &Conf, unit: &str) -> Option<ServiceName> {
+    let server = all_of(conf).into_iter().find(|server| server.unit == unit && server.can_be_guarded)?;
+    server.services.into_iter().find(|name| conf.service(name).is_some_and(|service| !service.guards_starts))
+}
+
+/// A service gets its guard with its first unit or script, unless it has set the attribute or runs on all nodes.
+pub fn guard_for(service: &ServiceSpec, next: &[ResourceSpec]) -> AttributeChanges {
+    let is_decided =
+        service.attributes.contains_key(GUARD_STARTS) || service.attributes.get("copies").is_some_and(|it| it == "all");
+    let is_first = !is_decided && !has_server(&service.resources) && has_server(next);
+    is_first.then(|| (GUARD_STARTS.to_owned(), Some("1".to_owned()))).into_iter().collect()
+}
+
+fn has_server(resources: &[ResourceSpec]) -> bool {
+    let is_server = |spec: &ResourceSpec| ["systemd", "script", "samba", "smb"].contains(&spec.kind.as_str());
+    resources.iter().any(|spec| is_server(spec) || has_server(&spec.children))
+}
+
+/// The command that gives a service its guard.
+pub fn guard_command(service: &ServiceName) -> String {
+    format!("ccs --setservice {} {GUARD_STARTS}=1", crate::rhel6_text::shell_word(service.bare()))
+}
+
+/// The warning and its remedy for a unit that only groups `others`, which are not its parts.
+pub fn outsiders_warning(unit: &str, others: &[String]) -> (Sentence, Sentence) {
+    let others = others.join(", ");
+    (
+        sentence!("{unit} starts {others}, but does not stop them, so they can run on two nodes", unit, others),
+        sentence!("Add them to the service, or give them PartOf={unit}.", unit),
+    )
+}

@@ -1,0 +1,10 @@
+//! The elements of cluster.conf that concern the whole cluster, and the corosync.conf that is generated from them.
+
+pub mod connectivity;
+pub mod corosync;
+mod fence_effect;
+pub mod links;
+pub mod logging;
+pub mod network_work;
+pub mod qdevice;
+pub mod watchdog;

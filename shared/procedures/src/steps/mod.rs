@@ -1,0 +1,4 @@
+//! Steps that several procedures share.
+
+pub(crate) mod planned_moves;
+pub(crate) mod services;

@@ -1,0 +1,365 @@
+//! The checks of a template, from what the nodes report and from the other services. Asks no node.
+
+use std::net::IpAddr;
+
+use management::formats::commands;
+use management::setup::probe_port;
+use management::setup::review::{self, Finding, error, unchecked, warning};
+use management::wire::servers::{Login, Profile, ServerFacts, Settings};
+use model::agents::footprint::{FootprintItem, is_on_device, things};
+use model::agents::servers::outsiders_warning;
+use model::conf::services;
+use model::conf::services::client_checks::{self, CheckKind};
+use model::conf::services::start_order::start_order;
+use model::conf::types::{Conf, Service};
+use model::ids::{NodeName, ServiceName};
+use model::placement::is_allowed;
+use model::sentence;
+use model::sentence::Text;
+use schemars::JsonSchema;
+
+use super::input::{ResolvedValues, ServiceFromTemplate, ServiceTemplate, distinct};
+
+/// An error prevents the service from being created. A warning must be accepted.
+// Only a name in the schemas of the API.
+#[derive(Debug, JsonSchema)]
+pub struct TemplateFinding(pub Finding);
+
+/// The report of one node.
+#[derive(Debug, Clone)]
+pub struct Report {
+    pub node: NodeName,
+    /// The failover domain allows the service there.
+    pub may_run: bool,
+    pub facts: Result<ServerFacts, Text>,
+}
+
+/// A node that responded.
+pub type RespondingNode<'a> = (&'a NodeName, &'a ServerFacts);
+
+/// The nodes that can run the service and responded.
+pub fn hosts(reports: &[Report]) -> Vec<RespondingNode<'_>> {
+    reports.iter().filter(|it| it.may_run).filter_map(|it| Some((&it.node, it.facts.as_ref().ok()?))).collect()
+}
+
+/// The names of the nodes for each value that they report.
+pub(super) fn grouped<'a, K: Ord>(
+    nodes: &[RespondingNode<'a>],
+    key: impl Fn(&'a ServerFacts) -> Option<K>,
+) -> Vec<(K, String)> {
+    review::grouped(nodes.iter().filter_map(|&(node, facts)| Some((node, key(facts)?))))
+}
+
+/// The names of the nodes for which this is true, if there are any.
+pub fn those<'a>(nodes: &[RespondingNode<'a>], test: impl Fn(&'a ServerFacts) -> bool) -> Option<String> {
+    grouped(nodes, |facts| test(facts).then_some(())).pop().map(|((), names)| names)
+}
+
+fn overlaps(one: IpAddr, other: IpAddr) -> bool {
+    one == other || (one.is_ipv4() == other.is_ipv4() && (one.is_unspecified() || other.is_unspecified()))
+}
+
+pub(super) fn listens_on(settings: &Settings, address: IpAddr) -> bool {
+    settings.addresses.iter().any(|own| overlaps(*own, address))
+}
+
+pub(super) fn of_nodes(wanted: &ServiceFromTemplate, found: &ResolvedValues, reports: &[Report]) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = reports.iter().filter_map(|report| unanswered(wanted, report)).collect();
+    let hosts = hosts(reports);
+    findings.extend(missing_program(wanted, found, &hosts));
+    findings.extend(other_units(wanted, found, &hosts));
+    findings.extend(differences(wanted, found, &hosts));
+    findings.extend(network(wanted, found, &hosts));
+    findings.extend(logins(wanted, found, &hosts));
+    findings.extend(local_data(wanted, found, &hosts));
+    if let Some(device) = wanted.shared_device() {
+        findings.extend(disk(device, &found.mountpoint, &hosts));
+        findings.extend(disk_in_use(device, reports));
+    }
+    findings
+}
+
+fn unanswered(wanted: &ServiceFromTemplate, report: &Report) -> Option<Finding> {
+    let (node, why) = (&report.node, report.facts.as_ref().err()?);
+    let text = sentence!("Cannot check {node}: {why}", node, why);
+    let remedy = sentence!("Correct this and try again, or choose a restricted failover domain without {node}.", node);
+    match (report.may_run, wanted.template.server().is_some(), wanted.device.is_some()) {
+        (true, false, false) => Some(warning(text, sentence!("The service may fail to start there."))),
+        (true, ..) => Some(error(text, remedy)),
+        (false, _, true) => Some(warning(text, sentence!("Make sure that {node} has not mounted the disk.", node))),
+        (false, _, false) => None,
+    }
+}
+
+fn missing_program(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
+    let script = wanted.file.as_ref().filter(|_| wanted.template == ServiceTemplate::Script);
+    if script.is_some_and(|file| wanted.device.is_some() && is_below(file, &found.mountpoint)) {
+        return Vec::new();
+    }
+    let program = script.or(wanted.unit.as_ref());
+    let finding = |(package, nodes): (Option<&str>, String)| match (program, package) {
+        (None, Some(package)) => error(
+            sentence!("{program} is not installed on {nodes}", program = package, nodes),
+            sentence!("Install the package {package} on {node}.", package, node = nodes),
+        ),
+        _ => error(
+            sentence!(
+                "{program} is not installed on {nodes}",
+                program = program.map_or(wanted.template.id(), String::as_str),
+                nodes
+            ),
+            sentence!("Correct the name, or install it on every node of the service."),
+        ),
+    };
+    grouped(hosts, |facts| facts.program.is_none().then_some(facts.package.as_deref()))
+        .into_iter()
+        .map(finding)
+        .collect()
+}
+
+/// The further units that a node lacks, and the units that would stay behind at a move.
+fn other_units(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
+    let is_old = |facts: &ServerFacts| wanted.units.is_some() && facts.program.is_some() && facts.profile.is_none();
+    if let Some(nodes) = those(hosts, is_old) {
+        let text = sentence!("ricci on {nodes} is too old for further units", nodes);
+        return vec![error(text, sentence!("Upgrade it, or add the units to the service afterwards."))];
+    }
+    let missing = wanted.further_units().into_iter().filter_map(|program| {
+        let nodes = those(hosts, |facts| facts.program.is_some() && !facts.units.contains_key(&program))?;
+        let remedy = sentence!("Correct the name, or install it on every node of the service.");
+        Some(error(sentence!("{program} is not installed on {nodes}", program, nodes), remedy))
+    });
+    let staying = hosts.iter().take(1).flat_map(|(_, facts)| facts.profiles()).filter_map(|profile| {
+        let mut others = profile.outsiders.clone();
+        others.retain(|other| *other != found.unit && !found.further_units.contains(other));
+        let (text, remedy) = outsiders_warning(&profile.unit, &others);
+        (!others.is_empty()).then(|| warning(text, remedy))
+    });
+    missing.chain(staying).collect()
+}
+
+/// What must be the same on all nodes, because cluster.conf or the disk has it only once.
+fn differences(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
+    let differing = |groups: Vec<(String, String)>| {
+        let values: Vec<String> = groups.iter().map(|(value, nodes)| format!("{value} ({nodes})")).collect();
+        (values.len() > 1).then(|| values.join(", "))
+    };
+    let setting = |value: fn(&Settings) -> Option<String>| differing(grouped(hosts, |it| value(it.settings.as_ref()?)));
+    let mut texts = vec![
+        differing(grouped(hosts, |facts| Some(facts.program.as_ref()?.name.clone())))
+            .map(|values| sentence!("The nodes have different units: {values}", values)),
+        setting(|it| Some(it.port.to_string()))
+            .map(|values| sentence!("The nodes use different ports: {values}", values)),
+    ];
+    let has = |login: &Login| those(hosts, |facts| facts.settings.as_ref().is_some_and(|it| it.login == *login));
+    let passwords = has(&Login::OwnPassword).filter(|_| has(&Login::NewAccount).is_some());
+    texts.push(passwords.map(|nodes| sentence!("The server has a password only on {nodes}", nodes)));
+    let mut users = None;
+    if wanted.device.is_some() {
+        let places = setting(|it| Some(it.data.as_ref()?.directory.clone()));
+        texts
+            .push(places.map(|values| sentence!("The nodes keep the data in different directories: {values}", values)));
+        users =
+            differing(grouped(hosts, |it| Some(it.data_at(&found.mountpoint)?.user_id?.to_string()))).map(|values| {
+                error(
+                    sentence!("The user of the server has different IDs: {values}", values),
+                    sentence!("Give it the same ID on all nodes with usermod, or they cannot read each other's files."),
+                )
+            });
+    }
+    let same = |text| error(text, sentence!("Install and configure the server in the same way on all nodes."));
+    texts.into_iter().flatten().map(same).chain(users).collect()
+}
+
+fn network(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
+    let Some(address) = wanted.listen() else {
+        let text = sentence!("The service has no IP address, so clients cannot follow it to another node");
+        let remedy = sentence!(
+            "Enter an address. Without one, the service gets no client check. With ccs, add address=ADDRESS/PREFIX."
+        );
+        return wanted.template.server().map(|_| warning(text, remedy)).into_iter().collect();
+    };
+    let taken = probe_port::conflict(wanted.probe_port.filter(|_| wanted.cloud.is_none()), found.port);
+    let mut findings = Vec::from_iter(taken.map(|(text, remedy)| error(text, remedy)));
+    if let Some(address) = wanted.ip()
+        && let Some(nodes) = those(hosts, |facts| facts.network.is_none() && wanted.interface.is_none())
+    {
+        let text = sentence!("{address} is in no network of {nodes}", address, nodes);
+        findings.push(warning(text, sentence!("Enter a free address in the network of the nodes.")));
+    }
+    let is_bound = |it: &Profile| !it.ports.is_empty() && it.ports.iter().all(|port| port.is_bound);
+    if let Some(nodes) = those(hosts, |facts| address.is_ipv4() && facts.profile.as_ref().is_some_and(is_bound)) {
+        let text = sentence!("The server on {nodes} listens only on some addresses", nodes);
+        findings.push(warning(text, sentence!("Make sure that its settings include {address}.", address)));
+    }
+    let Some(port) = found.port else { return findings };
+    // ricci changes the addresses of databases itself.
+    let is_fixed = matches!(wanted.template, ServiceTemplate::Apache | ServiceTemplate::Nginx | ServiceTemplate::Samba);
+    let deaf = grouped(hosts, |facts| {
+        let settings = facts.settings.as_ref().filter(|it| is_fixed && !it.addresses.is_empty())?;
+        (!listens_on(settings, address)).then_some(&settings.config)
+    });
+    findings.extend(deaf.into_iter().map(|(config, nodes)| {
+        error(
+            sentence!("The server on {nodes} does not listen on {address}", nodes, address),
+            sentence!("Add the address in {config}, or in a file that it includes.", config),
+        )
+    }));
+    let taken = grouped(hosts, |facts| {
+        let own = || facts.settings.iter().flat_map(|it| it.addresses.iter().copied()).chain([address]);
+        facts.listeners.iter().find(|other| own().any(|own| overlaps(own, other.address))).map(|other| &other.program)
+    });
+    findings.extend(taken.into_iter().map(|(program, nodes)| {
+        error(
+            sentence!("Port {port} is in use by {program} on {nodes}", port, program, nodes),
+            sentence!("Stop and disable that program, or let each server listen only on its own address."),
+        )
+    }));
+    findings
+}
+
+fn logins(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
+    if wanted.template == ServiceTemplate::Nfs && wanted.target.is_none() && !found.target.is_empty() {
+        return vec![warning(
+            sentence!("NFS has no passwords: every machine in {network} can read and write", network = found.target),
+            sentence!("To admit fewer machines, enter them as clients. With ccs, add target=NETWORK."),
+        )];
+    }
+    let open = grouped(hosts, |facts| match &facts.settings.as_ref()?.login {
+        Login::Passwordless { file, setting } if wanted.listen().is_some() => Some((file, setting)),
+        _ => None,
+    });
+    let finding = |((file, setting), nodes): ((&String, &String), String)| {
+        error(
+            sentence!("The server on {nodes} admits clients without a password: {setting}", nodes, setting),
+            sentence!("Require a password in {file}.", file),
+        )
+    };
+    open.into_iter().map(finding).collect()
+}
+
+fn is_below(path: &str, directory: &str) -> bool {
+    std::path::Path::new(path).starts_with(directory)
+}
+
+fn local_data(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
+    let local = hosts.iter().flat_map(|(_, facts)| facts.folders()).filter(|data| !data.is_shared);
+    let share = (wanted.template == ServiceTemplate::Samba).then(|| found.mountpoint.clone());
+    let all = distinct(share.into_iter().chain(local.map(|data| data.directory.clone())));
+    let moves = |directory: &String| wanted.device.is_some() && is_below(directory, &found.mountpoint);
+    let holds_other = all.iter().any(moves) || wanted.template.server().is_none();
+    all.iter().filter(|it| !moves(it)).map(|directory| local_folder(wanted, directory, holds_other)).collect()
+}
+
+/// `holds_other`: the disk, if there is one, is meant for another folder.
+fn local_folder(wanted: &ServiceFromTemplate, directory: &str, holds_other: bool) -> Finding {
+    let text = sentence!(
+        "The data in {directory} stays on the local disk of each node. After a move, clients lose what they wrote",
+        directory
+    );
+    match wanted.device {
+        Some(_) if holds_other => warning(
+            text,
+            sentence!(
+                "If clients need it, enter it as the mount point, or replicate it as a second folder. With ccs, use mountpoint=DIR or --addfolder."
+            ),
+        ),
+        Some(_) => warning(text, sentence!("Leave the mount point empty, so that the disk holds the data.")),
+        None => warning(
+            text,
+            sentence!(
+                "Unless all nodes have the same read-only data, enter the size of a replicated folder (size=20G) or a shared disk (device=DISK). To replicate it later, run: {command}",
+                command = commands::line([
+                    "ccs",
+                    "--addfolder",
+                    wanted.name.as_str(),
+                    &format!("mountpoint={directory}"),
+                    "size=20G"
+                ])
+            ),
+        ),
+    }
+}
+
+fn disk(device: &str, mountpoint: &str, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
+    let shared = || sentence!("Enter a disk that all nodes reach, by its name in /dev/disk/by-id.");
+    let mut findings = Vec::new();
+    if let Some(nodes) = those(hosts, |facts| facts.disk.is_none()) {
+        findings.push(error(sentence!("The disk {device} does not exist on {nodes}", device, nodes), shared()));
+    }
+    let contents = grouped(hosts, |facts| facts.disk.as_ref().map(|disk| (&disk.content, &disk.uuid)));
+    match contents.as_slice() {
+        [_, _, ..] => findings.push(error(sentence!("{device} is not the same disk on all nodes", device), shared())),
+        [((Some(content), _), _)] if !is_on_device(content) => findings.push(error(
+            sentence!("{device} contains {content}, which the template cannot mount", device, content),
+            sentence!("Enter a blank disk, or one with ext4 or xfs."),
+        )),
+        _ if ["/dev/sd", "/dev/vd", "/dev/nvme", "/dev/dm-"].iter().any(|start| device.starts_with(start)) => {
+            findings.push(warning(sentence!("The name {device} can change when a node reboots", device), shared()));
+        }
+        _ => {}
+    }
+    if let Some(nodes) = those(hosts, |facts| facts.is_mountpoint_taken) {
+        findings.push(error(
+            sentence!("Another file system is mounted at {mountpoint} on {nodes}", mountpoint, nodes),
+            sentence!("Unmount it, and remove it from /etc/fstab."),
+        ));
+    }
+    findings
+}
+
+/// After one node has created the file system, all nodes of the service must read it.
+pub(super) fn unshared_disk(device: &str, reports: &[Report]) -> Vec<Finding> {
+    let mut findings = disk(device, "", &hosts(reports));
+    let needed = reports.iter().filter(|report| report.may_run);
+    findings.extend(needed.filter_map(|report| Some(unchecked(&report.node, report.facts.as_ref().err()?))));
+    findings
+}
+
+/// On any node of the cluster.
+pub(super) fn disk_in_use(device: &str, reports: &[Report]) -> Option<Finding> {
+    let all: Vec<RespondingNode<'_>> =
+        reports.iter().filter_map(|it| Some((&it.node, it.facts.as_ref().ok()?))).collect();
+    let nodes = those(&all, |facts| facts.disk.as_ref().is_some_and(|disk| !disk.users.is_empty()))?;
+    Some(error(
+        sentence!("The disk {device} is in use on {nodes}", device, nodes),
+        sentence!("Unmount it, and remove it from /etc/fstab."),
+    ))
+}
+
+/// Conflicts with the other services of a configuration that contains the new one.
+pub(super) fn of_services(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
+    let Some(own) = conf.service(name) else { return Vec::new() };
+    let used = |service: &Service| start_order(service).into_iter().flat_map(things).collect::<Vec<FootprintItem>>();
+    let port_of = |service: &Service| {
+        service.checks.iter().find_map(|check| check.port).or(client_checks::defaults(CheckKind::Tcp, &service.tree).1)
+    };
+    let (ours, own_port) = (used(own), port_of(own));
+    let conflict = |other: &Service| {
+        let meets = conf.nodes.iter().any(|node| is_allowed(conf, own, node.id) && is_allowed(conf, other, node.id));
+        let (theirs, service) = (used(other), other.name.bare());
+        let is_taken = |thing: &&FootprintItem| theirs.iter().any(|their| their == *thing || their.collides(thing));
+        let thing = ours.iter().filter(is_taken).find_map(|thing| match thing {
+            FootprintItem::Disk(device) => Some(device.clone()),
+            FootprintItem::Address(address) => Some(address.to_string()),
+            FootprintItem::MountPoint { path, .. } if meets => Some(path.clone()),
+            FootprintItem::Server { agent, own, .. } if meets && agent == "systemd" => own.first().cloned(),
+            FootprintItem::Server { agent, .. } if meets => Some(agent.clone()),
+            _ => None,
+        });
+        let apart = sentence!("Give the services restricted failover domains without a common node.");
+        match (thing, own_port.filter(|port| meets && port_of(other) == Some(*port))) {
+            (Some(thing), _) => Some(error(
+                sentence!("The service {service} already uses {thing}", service, thing),
+                sentence!("Each service needs its own address and disk, and on a common node its own server."),
+            )),
+            (None, Some(port)) => {
+                Some(warning(sentence!("The service {service} also uses port {port}", service, port), apart))
+            }
+            (None, None) => None,
+        }
+    };
+    let others = || conf.services.iter().filter(|other| other.name != *name);
+    let taken = probe_port::conflict(services::probe_port::port(&own.tree), others().flat_map(probe_port::ports_of));
+    others().filter_map(conflict).take(10).chain(taken.map(|(text, remedy)| error(text, remedy))).collect()
+}

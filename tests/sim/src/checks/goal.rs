@@ -1,0 +1,251 @@
+//! The required state after the faults have stopped: every node is a clean member, every runnable service runs once on
+//! a node that its domain prefers, and every request is answered and finished.
+
+use std::collections::BTreeSet;
+
+use engine::placement::{RatingContext, RatingLevel, level};
+use engine::{CopyState, ReplicatedState};
+use model::conf::services::start_order;
+use model::conf::types::{Conf, Resource};
+use model::feature::Feature;
+use model::ids::{NodeId, ResourceName, ServiceName};
+use model::rhel6_text::ServiceState;
+use model::status::{Placement, Reason};
+
+use crate::sim::Sim;
+
+impl Sim {
+    /// The conditions that are not met yet.
+    pub fn unmet(&mut self) -> Vec<String> {
+        let mut unmet = Vec::new();
+        let all: Vec<NodeId> = self.nodes.keys().copied().collect();
+        let Some(state) = self.daemon(all[0]).and_then(|daemon| daemon.engine.replicated()).cloned() else {
+            return vec![format!("n{} has no state", all[0])];
+        };
+        for &id in &all {
+            let Some(engine) = self.daemon(id).map(|daemon| &daemon.engine) else {
+                unmet.push(format!("n{id} has no daemon"));
+                continue;
+            };
+            match engine.replicated() {
+                None => unmet.push(format!("n{id} has no state")),
+                Some(theirs) if theirs.branch != state.branch => unmet.push(format!("n{id} has another history")),
+                Some(theirs) if !theirs.members.get(&id).is_some_and(|member| member.clean) => {
+                    unmet.push(format!("n{id} is not a clean member"));
+                }
+                Some(_) => {}
+            }
+            if !engine.is_quorate() {
+                unmet.push(format!("n{id} is not quorate"));
+            }
+        }
+        for id in state.lost.keys() {
+            unmet.push(format!("n{id} is still lost"));
+        }
+        for id in &state.standby {
+            unmet.push(format!("n{id} is still in standby"));
+        }
+        if state.offer.is_some() {
+            unmet.push("a configuration is still on offer".to_owned());
+        }
+        let Some(conf) = self.conf(&state.conf) else { return vec!["the configuration cannot be used".to_owned()] };
+        for service in conf.services.iter().filter(|service| !self.has_lost_all_copies(&conf, service)) {
+            unmet.extend(self.unmet_by_service(&state, &conf, service));
+            if self.checks_rules || conf.has_rules(&service.name) {
+                unmet.extend(crate::rules::wrong_at_rest(&state, &conf, service));
+            }
+            unmet.extend(self.unmet_by_database(&state, &conf, service));
+        }
+        for (name, record) in state.services.iter().filter(|(name, _)| conf.service(name).is_none()) {
+            if matches!(record.state, ServiceState::Stopping | ServiceState::Failed) {
+                unmet.push(format!("{name} was removed, but is still {}", record.state.name()));
+            }
+        }
+        self.unmet_requests(&state, &mut unmet);
+        if unmet.is_empty() {
+            unmet.extend(all.iter().find_map(|id| self.unrest(*id)));
+        }
+        unmet
+    }
+
+    fn unmet_by_service(
+        &self,
+        state: &ReplicatedState,
+        conf: &Conf,
+        service: &model::conf::types::Service,
+    ) -> Option<String> {
+        let (name, instance) = (&service.name, service.instance());
+        let Some(record) = state.services.get(name) else { return Some(format!("{name} is not in the state")) };
+        if service.copies {
+            return self.unmet_by_copies((state, conf), service, record);
+        }
+        let online: Vec<NodeId> = state.members.iter().filter(|(_, member)| member.clean).map(|(&id, _)| id).collect();
+        match record.state {
+            ServiceState::Disabled => {
+                let runs = self.nodes.keys().find(|id| self.is_busy(**id, instance))?;
+                // Disabling a failed service completes even if its stop fails again. Older releases do not record the
+                // node.
+                let is_known = record.owner == Some(*runs)
+                    || (!state.supports(Feature::UnstoppedOwner) && record.failure.is_some());
+                (!is_known).then(|| format!("{name} is disabled but runs on n{runs}"))
+            }
+            ServiceState::Started => {
+                let owner = record.owner?;
+                let Some(node) = self.nodes.get(&owner) else { return Some(format!("{name} has no such owner")) };
+                let missing = start_order::start_order(service)
+                    .into_iter()
+                    .filter(|resource| !is_stopped_part(&service.tree, &resource.name, &record.stopped_parts))
+                    .find(|resource| !node.running.contains(&(instance.clone(), resource.name.clone())));
+                if let Some(resource) = missing {
+                    return Some(format!("{name} is started on n{owner}, but {} does not run", resource.name));
+                }
+                if !self.has_needed_copies(state, service, owner) {
+                    return Some(format!("{name} is started on n{owner} without the copies that it needs"));
+                }
+                let others = || self.nodes.keys().filter(|id| **id != owner);
+                let is_spare = |id: NodeId| {
+                    !record.frozen && keeps_ready(state, conf, name, id) && self.has_needed_copies(state, service, id)
+                };
+                // Always-ready resources are left alone while the service is frozen.
+                let may_overlap = |id: NodeId| record.frozen || is_spare(id);
+                let runs_too_much = |id: NodeId| {
+                    if may_overlap(id) { self.is_busy_alone(id, instance) } else { self.is_busy(id, instance) }
+                };
+                if let Some(left) = others().find(|id| runs_too_much(**id)) {
+                    return Some(format!("{name} is started on n{owner}, but a part of it still runs on n{left}"));
+                }
+                let is_ready = |id: NodeId| {
+                    record.copies.nodes.get(&id) == Some(&CopyState::Running) && self.is_busy(id, instance)
+                };
+                if let Some(unready) = others().find(|id| is_spare(**id) && !is_ready(**id)) {
+                    return Some(format!("{name} is started on n{owner}, but n{unready} is not ready to take over"));
+                }
+                let mut needs = service.depend.iter().filter(|_| service.depend_hard);
+                let there = |needs| state.services.get(needs).is_some_and(|other| other.state == ServiceState::Started);
+                if let Some(needs) = needs.find(|needs| !there(*needs)) {
+                    return Some(format!("{name} is started although {needs}, on which it depends, is not"));
+                }
+                let situation = RatingContext { online: &online, owner: Some(owner), running: true };
+                let best = online.iter().map(|&id| level(conf, service, id, situation)).max()?;
+                let here = level(conf, service, owner, situation);
+                let kept_by_rule = service.domain.as_ref().is_some_and(|domain| self.changed_domains.contains(&domain.0))
+                    || service.exclusive > 0
+                    // Placement rules come before the failover domain.
+                    || conf.has_rules(name)
+                    // The preferred node may have lacked the data.
+                    || service.database.is_some()
+                    || service.promotes()
+                    // The preferred node may have lacked a copy.
+                    || self.has_known_copies()
+                    // Includes a removed one: it kept other services away, and running services move only when a node
+                    // joins (rhel6.md#cluster-events).
+                    || self.has_known_exclusive_service()
+                    // A service that has been flapping stays in place.
+                    || record.moves.for_targets.len() > 1
+                    // Nodes stop reporting their targets when a member of an older release joins.
+                    || (!state.supports(Feature::Connectivity) && matches!(record.reason, Reason::Placed { targets: Some(_), .. }))
+                    || !placed_by_policy(&record.reason);
+                // A move would stop the service, and it could not start again.
+                (here < best && !kept_by_rule && !waits_for_dependency(state, service))
+                    .then(|| format!("{name} runs on n{owner}, which is not where its domain wants it"))
+            }
+            other => {
+                let situation = RatingContext { online: &online, owner: None, running: false };
+                let is_allowed = |id| level(conf, service, id, situation) > RatingLevel::Illegal;
+                let has_copy = |id| !service.promotes() || keeps_ready(state, conf, name, id);
+                let place = online
+                    .iter()
+                    .any(|&id| is_allowed(id) && has_copy(id) && self.has_needed_copies(state, service, id));
+                let exclusive = service.exclusive > 0 || conf.services.iter().any(|other| other.exclusive > 0);
+                (place && !waits_for_dependency(state, service) && !exclusive && !conf.has_rules(name)).then(|| {
+                    format!(
+                        "{name} is {} (parked {}, because {})",
+                        other.name(),
+                        record.pause.parked,
+                        record.reason.text()
+                    )
+                })
+            }
+        }
+    }
+
+    fn unmet_requests(&self, state: &ReplicatedState, unmet: &mut Vec<String>) {
+        for record in &state.requests {
+            // Beside an older member, the result for a removed service is announced but not remembered.
+            let is_announced = self.asked.get(&record.id).is_some_and(|asked| asked.finished);
+            let is_removed = |name| !state.services.contains_key(name);
+            let is_forgotten =
+                is_announced && record.command.service().is_some_and(is_removed) && self.had_older_member;
+            if record.outcome.is_none() && record.refused.is_none() && !is_forgotten {
+                unmet.push(format!("{} was accepted and has no outcome", record.id));
+            }
+        }
+        for (id, asked) in &self.asked {
+            match asked.accepted {
+                None if self.lives(asked.node, asked.pid) => unmet.push(format!("{id} was never answered")),
+                // A request accepted on the losing side of a split is lost with that history.
+                Some(true) if !asked.finished && !self.histories_lost && self.lives(asked.node, asked.pid) => {
+                    let known = state.requests.iter().any(|record| record.id == *id);
+                    if !known && state.history == 1 {
+                        unmet.push(format!("{id} was accepted and is forgotten"));
+                    }
+                }
+                _ => {}
+            }
+        }
+        let open = self.offers.values().filter(|answered| !**answered).count();
+        if open > 0 && self.nodes.values().all(|node| node.boots == 1) && self.steps > 0 {
+            // An offer may stay unanswered only if its daemon was killed.
+            let killed = self
+                .nodes
+                .values()
+                .filter_map(|node| node.daemon.as_ref())
+                .any(|daemon| daemon.pid > 100 + u32::try_from(self.nodes.len()).unwrap_or(0));
+            if !killed {
+                unmet.push("a new configuration was never answered".to_owned());
+            }
+        }
+    }
+}
+
+/// Whether the resource is in one of these subtrees.
+fn is_stopped_part(tree: &[Resource], name: &ResourceName, parts: &BTreeSet<ResourceName>) -> bool {
+    fn contains(resource: &Resource, name: &ResourceName) -> bool {
+        resource.name == *name || resource.children.iter().any(|child| contains(child, name))
+    }
+    tree.iter().any(|resource| {
+        (parts.contains(&resource.name) && contains(resource, name)) || is_stopped_part(&resource.children, name, parts)
+    })
+}
+
+/// Whether the node runs the service's always-ready resources in addition to the owner.
+pub(crate) fn keeps_ready(state: &ReplicatedState, conf: &Conf, service: &ServiceName, node: NodeId) -> bool {
+    let domain = conf.service(service).and_then(|service| service.domain.as_ref()).and_then(|name| conf.domain(name));
+    let in_domain = domain.is_none_or(|domain| {
+        domain.nodes.iter().any(|(name, _)| conf.node(name).is_some_and(|configured| configured.id == node))
+    });
+    let runs_there = |other: &ServiceName| state.services.get(other).is_some_and(|record| record.owner == Some(node));
+    conf.always_ready_services().contains(service)
+        && state.supports(Feature::ReadyCopies)
+        && in_domain
+        && !state.standby.contains(&node)
+        && !conf.exclusive_services().iter().any(runs_there)
+}
+
+/// Started, with an owner or a copy.
+pub(crate) fn is_up(state: &ReplicatedState, service: &ServiceName) -> bool {
+    state.services.get(service).is_some_and(|record| {
+        let has_copy = record.copies.nodes.values().any(|copy| *copy == CopyState::Running);
+        record.state == ServiceState::Started && (record.owner.is_some() || has_copy)
+    })
+}
+
+pub(crate) fn waits_for_dependency(state: &ReplicatedState, service: &model::conf::types::Service) -> bool {
+    service.depend.iter().any(|needs| !is_up(state, needs))
+}
+
+fn placed_by_policy(reason: &Reason) -> bool {
+    let Reason::Placed { because, placement, .. } = reason else { return false };
+    let free = matches!(**because, Reason::Autostart | Reason::OwnerFenced { .. } | Reason::OwnerLeft { .. });
+    free && matches!(placement, Placement::DomainScore | Placement::FewestServices | Placement::LowestId)
+}

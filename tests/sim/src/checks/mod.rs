@@ -1,0 +1,8 @@
+//! What must hold in a simulation: after every step, for every request, and when the faults have stopped.
+
+mod copies;
+pub mod goal;
+mod invariants;
+pub(crate) mod outcomes;
+mod progress;
+mod status_output;

@@ -1,0 +1,11 @@
+//! The simulated surroundings of the engines: corosync, the daemon's loop, agents, watchdogs and administrators.
+
+pub mod cpg;
+mod driver;
+pub(crate) mod operator;
+pub mod params;
+pub mod quorum;
+mod replicas;
+mod resources;
+pub mod targets;
+pub mod watchdogs;

@@ -1,0 +1,11 @@
+//! `cargo xtask check` and `tidy`: formatting, lints, licences, and the project's own conventions.
+
+pub(crate) mod all;
+mod citations;
+mod layers;
+pub(crate) mod licences;
+mod shell;
+mod sources;
+mod stories;
+mod templates;
+pub(crate) mod tidy;
