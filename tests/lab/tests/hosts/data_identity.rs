@@ -42,7 +42,10 @@ fn expect_wait(db: &DatabaseCluster) -> Result<()> {
     for command in ["clustat", "clustat --problems", "clustat --why db"] {
         wait_sh(db, 1, &format!("{command} | grep -q 'clusvcadm --start-empty' && {command} | grep -q '{NO_DATA}'"))?;
     }
-    ensure!(query(&db.cluster.lab, &db.dialect, db.dialect.create).is_err(), "a client can write");
+    // The client of Redis ends with success without a server, too.
+    let answer = query(&db.cluster.lab, &db.dialect, db.dialect.create);
+    let is_served = answer.as_ref().is_ok_and(|text| db.dialect.kind != REDIS.kind || text.contains("PONG"));
+    ensure!(!is_served, "a client got an answer: {answer:?}");
     Ok(())
 }
 
