@@ -382,7 +382,7 @@ impl Engine {
     ) {
         // One ring change can cause two of these events; at the second one, the ring is already outdated.
         if !self.ring.stale {
-            self.quorate.was_quorate = self.is_quorate();
+            self.quorate.was_quorate = self.had_quorum_in_ring();
             // Updated only here: it must match this node's hello when histories are compared; otherwise both sides
             // win.
             self.quorate.ring_before = self.quorate.last_ring;

@@ -26,6 +26,14 @@ impl Engine {
         }
     }
 
+    /// Whether the ring that a membership change ends was quorate. The report of the next ring can arrive before that
+    /// change (corosync-events.md, observation 11).
+    pub(crate) fn had_quorum_in_ring(&self) -> bool {
+        let is_report_early = self.quorum.is_some_and(|report| report.ring_seq > self.ring.seq);
+        let was_quorate_before = self.quorate.reported == Some(true) && self.quorate.last_ring == self.ring.seq;
+        self.is_quorate() || (is_report_early && was_quorate_before)
+    }
+
     /// Whether this node has quorum, or will keep it: corosync reports the quorum of a new ring only after it has
     /// synchronized, which a failed merge delays for seconds.
     pub fn expects_quorum(&self) -> bool {

@@ -63,6 +63,8 @@ fn server_that_exits_after_each_start_is_paused_and_its_earlier_settings_bring_i
     // One start that served, six early failures after its restart, and a round on both nodes around each pause.
     assert!(so_far.len() <= 12, "{so_far:?}");
 
+    // A node takes no files while it starts the service.
+    shows(&cluster, 1, "journalctl -u rgmanager -g 'Next attempt'", "in 40 s");
     sh(&cluster, 1, "ccs --syncfiles shop version=1");
     sh(&cluster, 1, "clusvcadm -e shop || clustat -s shop | grep -w started");
     client.wait_page(SystemTime::now(), SOON, |page| page == "hello").unwrap();
