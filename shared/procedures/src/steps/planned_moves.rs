@@ -31,8 +31,29 @@ pub(crate) const CALM_MS: u64 = 5_000;
 /// How long a service has for its client checks after its start, unless their `recover_after` is longer.
 const PATIENCE_MS: u64 = 30_000;
 /// The agents, units and init scripts whose package updates convert no data. Compose keeps its images.
-const KEEP_FORMAT: &str = "apache apache2 apache-htcacheclean compose exportfs haproxy httpd nfs nfs-ganesha \
-    nfs-idmapd nfs-kernel-server nfs-mountd nfs-server nfslock nfsnotify nfsserver nginx nmb nmbd smb smbd";
+const KEEP_FORMAT: &[&str] = &[
+    "apache",
+    "apache2",
+    "apache-htcacheclean",
+    "compose",
+    "exportfs",
+    "haproxy",
+    "httpd",
+    "nfs",
+    "nfs-ganesha",
+    "nfs-idmapd",
+    "nfs-kernel-server",
+    "nfs-mountd",
+    "nfs-server",
+    "nfslock",
+    "nfsnotify",
+    "nfsserver",
+    "nginx",
+    "nmb",
+    "nmbd",
+    "smb",
+    "smbd",
+];
 
 /// The services that were served before a move. It is saved with the task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -129,7 +150,7 @@ fn keeps_format(program: &str) -> bool {
     let name = name.split_once('@').map_or(name, |(template, _)| template);
     // The name of PHP-FPM has its version, as in php8.2-fpm and php74-php-fpm.
     let without_version = name.replace(|letter: char| letter.is_ascii_digit() || letter == '.', "");
-    KEEP_FORMAT.split(' ').any(|known| known == name) || ["php-fpm", "php-php-fpm"].contains(&without_version.as_str())
+    KEEP_FORMAT.contains(&name) || ["php-fpm", "php-php-fpm"].contains(&without_version.as_str())
 }
 
 /// Whether newer packages may convert the data of the service, so that older ones cannot read it. The copies of a
