@@ -277,7 +277,13 @@ fn full_status() -> ClusterStatus {
         "probes": [{ "node": "node1", "at": at, "failure": { "text": "refused" } }],
     });
     service.checks = vec![serde_json::from_value(check).unwrap()];
-    service.database = Some(Box::new(DatabaseStatus { copies: vec![CopyStatus::default()], ..Default::default() }));
+    service.keeps_failing = true;
+    service.database = Some(Box::new(DatabaseStatus {
+        copies: vec![CopyStatus::default()],
+        can_start_empty: true,
+        irreplaceable: vec![name("node1")],
+        ..Default::default()
+    }));
     status
 }
 
