@@ -236,6 +236,9 @@ impl RecordedRun {
             if self.sim.steps.is_multiple_of(150) {
                 self.sim.draw_request();
             }
+            if self.sim.steps.is_multiple_of(50) && !found.contains_key(&Is::Convalesces) {
+                self.request_convalescence();
+            }
             if self.sim.steps.is_multiple_of(700) {
                 self.sim.draw_fault();
             }
@@ -248,6 +251,18 @@ impl RecordedRun {
             let open = LIVED.iter().filter(|situation| !found.contains_key(situation));
             let new: Vec<Listener> = open.filter_map(|situation| self.listener_in(*situation)).collect();
             found.extend(new.into_iter().map(|listener| (listener.situation, listener)));
+        }
+    }
+
+    /// A random request almost never meets a service with stopped parts.
+    fn request_convalescence(&mut self) {
+        let partial = self.sim.nodes.iter().find_map(|(&id, node)| {
+            let state = node.daemon.as_ref()?.engine.replicated()?;
+            let (service, _) = state.services.iter().find(|(_, record)| !record.stopped_parts.is_empty())?;
+            Some((id, service.clone()))
+        });
+        if let Some((node, service)) = partial {
+            self.sim.request(node, Command::Convalesce { service });
         }
     }
 
