@@ -15,6 +15,7 @@ pub mod canary;
 pub mod chaos;
 pub mod cluster;
 pub mod database;
+mod evidence;
 mod fast_detection;
 mod handle;
 mod image;
@@ -31,7 +32,9 @@ mod protocol;
 mod run;
 pub mod shop;
 mod wait;
+pub mod without_fencing;
 
+pub use evidence::EvidenceGuard;
 pub use handle::{Lab, list};
 pub use image::image_has;
 pub use machine::sweep::{base_folder, sweep};

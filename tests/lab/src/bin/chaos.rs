@@ -26,6 +26,9 @@ struct Arguments {
     /// Run a replicated database of this type with writers, instead of the usual services.
     #[arg(long, value_name = "TYPE", conflicts_with = "watchdogs", value_parser = dialect)]
     database: Option<Dialect>,
+    /// Two hosts without a fence device, with a service that needs no fencing and one that has a disk.
+    #[arg(long, conflicts_with_all = ["watchdogs", "database", "operations", "kernel", "script"])]
+    without_fencing: bool,
     /// Run generated operations: one cluster for each seed, from --seed on. No seed begins after --minutes.
     #[arg(long, conflicts_with_all = ["watchdogs", "database"])]
     operations: bool,
@@ -124,17 +127,20 @@ fn replay(arguments: &Arguments, file: &Path, time: Duration) -> Result<()> {
 }
 
 fn inject_faults(arguments: &Arguments, seed: u64, time: Duration) -> Result<()> {
-    let Arguments { watchdogs, database, .. } = *arguments;
+    let Arguments { watchdogs, database, without_fencing, .. } = *arguments;
     println!("seed {seed}");
     let fencing = if watchdogs { Fencing::Both } else { Fencing::Device };
+    let began = Instant::now();
     let mut report = match database {
         Some(dialect) => lab::chaos::database::run(dialect, seed, time, say)?,
+        None if without_fencing => lab::chaos::without_fencing::run(seed, |_| began.elapsed() < time, say)?,
         None => lab::chaos::run(seed, time, fencing, say)?,
     };
     report.recoveries.sort_by(f64::total_cmp);
     let at = |share: usize| report.recoveries.get(report.recoveries.len() * share / 100).copied().unwrap_or_default();
     let worst = report.recoveries.last().copied().unwrap_or_default();
-    println!("\n{} faults in {} rounds, never two holders", report.total(), report.rounds);
+    let verdict = if without_fencing { "the disk never mounted twice" } else { "never two holders" };
+    println!("\n{} faults in {} rounds, {verdict}", report.total(), report.rounds);
     println!("everything running after the repair: median {:.1} s, longest {worst:.1} s", at(50));
     for (kind, count) in &report.faults {
         println!("{count:>5}  {kind}");

@@ -8,6 +8,7 @@ pub mod database;
 mod fault;
 pub mod operations;
 mod surroundings;
+pub mod without_fencing;
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -202,12 +203,13 @@ fn round(
 
 /// Waits until all hosts are members, every service is started, and only its owner holds its resources.
 fn running(cluster: &Cluster, watches: &[(&str, HolderWatch)], limit: Duration) -> Result<()> {
+    let hosts = cluster.options.hosts;
     let all = wait_for("everything to run", limit, || {
         let owners: Vec<_> = watches.iter().map(|(service, watch)| (*service, watch.holders())).collect();
         if owners.iter().any(|(_, holders)| holders.len() != 1) {
             return None;
         }
-        let agreed = (1..=HOSTS).all(|host| {
+        let agreed = (1..=hosts).all(|host| {
             cluster.status(host).is_some_and(|status| {
                 status.nodes.iter().all(|node| node.member == model::status::Membership::Member)
                     && owners.iter().all(|(name, holders)| {
@@ -224,6 +226,6 @@ fn running(cluster: &Cluster, watches: &[(&str, HolderWatch)], limit: Duration) 
     all.with_context(|| {
         let held: Vec<_> =
             watches.iter().map(|(_, watch)| format!("{}: {:?}", watch.holding(), watch.holders())).collect();
-        format!("{}\n{}", held.join("\n"), (1..=HOSTS).map(|host| cluster.clustat(host)).collect::<String>())
+        format!("{}\n{}", held.join("\n"), (1..=hosts).map(|host| cluster.clustat(host)).collect::<String>())
     })
 }

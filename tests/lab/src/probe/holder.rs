@@ -119,6 +119,16 @@ impl HolderWatch {
         lock(&self.record).spans.iter().filter(|span| span.until.is_none()).map(|span| span.host).collect()
     }
 
+    /// The only holder, and since when it has been the only one. For a resource that may have two holders for a while.
+    pub fn sole_holder(&self) -> Option<(usize, SystemTime)> {
+        let mut record = lock(&self.record);
+        record.is_reported = true;
+        let mut open = record.spans.iter().filter(|span| span.until.is_none());
+        let sole = open.next().filter(|_| open.next().is_none())?;
+        let since = record.spans.iter().filter_map(|span| span.until).fold(sole.from, SystemTime::max);
+        Some((sole.host, since))
+    }
+
     /// Longest time between two rounds so far.
     pub fn blind(&self) -> Duration {
         lock(&self.record).blind

@@ -19,3 +19,9 @@ fn pulled_plugs_cause_no_double_holder_with_watchdogs() {
     let report = lab::chaos::run(SEED, Duration::from_secs(180), Fencing::Both, |line| eprintln!("{line}")).unwrap();
     assert!(report.faults.keys().any(|kind| kind.contains("plug") || kind.contains("BMC")), "{report:?}");
 }
+
+#[test]
+fn fifty_faults_without_fencing_leave_one_holder_and_never_mount_the_disk_twice() {
+    let report = lab::chaos::without_fencing::run(SEED, |rounds| rounds < 50, |line| eprintln!("{line}")).unwrap();
+    assert!(["split", "pause", "pulled plug"].iter().all(|kind| report.faults.contains_key(kind)), "{report:?}");
+}

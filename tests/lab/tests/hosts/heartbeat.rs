@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
+mod without_fencing;
+
 use std::fs;
 use std::net::{IpAddr, SocketAddrV4};
 use std::path::Path;
@@ -14,6 +16,8 @@ use lab::{
 
 const SOON: Duration = Duration::from_secs(180);
 const PASSWORD: &str = "myAuthkey";
+const BLOCK_PINGS: &str = "nft add table ip test && nft 'add chain ip test input { type filter hook input priority 0; }' \
+    && nft add rule ip test input ip protocol icmp drop";
 
 /// Two hosts in the network of an article, with its files in `/root/ha.d`.
 struct Pair {
@@ -71,8 +75,13 @@ impl Pair {
             self.type_in(&format!("ccs -f new.conf --addmethod power node{host}"));
             self.type_in(&format!("ccs -f new.conf --addfenceinst bmc{host} node{host} power"));
         }
+        self.start("node1");
+    }
+
+    /// Copies new.conf to the nodes, and starts the cluster through one of them.
+    fn start(&self, node: &str) {
         self.type_in(&format!("ccs -f new.conf -p {PASSWORD} --sync"));
-        self.type_in(&format!("ccs -h node1 -p {PASSWORD} --startall"));
+        self.type_in(&format!("ccs -h {node} -p {PASSWORD} --startall"));
     }
 
     fn watch(&self, address: &str) -> HolderWatch {
@@ -91,6 +100,18 @@ impl Pair {
         let page = host_name(host);
         let waited = client.wait_page(since, SOON, |found| found == page);
         waited.unwrap_or_else(|error| panic!("{page}: {error:#}\n{}", self.told()));
+    }
+
+    /// Waits until clients reach the database on this host, and the whole service runs there.
+    fn database_runs_on(&self, host: usize) {
+        let query = "mariadb --skip-ssl --connect-timeout=2 -h 192.168.0.4 -u client -BN -e 'SELECT @@hostname'";
+        let answer =
+            || self.lab.sh(Endpoint::Client, query).ok().filter(|done| done.stdout.trim() == host_name(host)).map(drop);
+        let waited = wait_for("the database", SOON, answer);
+        waited.unwrap_or_else(|error| panic!("node{host}: {error:#}\n{}", self.told()));
+        let last = || self.lab.sh(Endpoint::Host(host), "systemctl is-active keepalived").ok()?.ok().then_some(());
+        let waited = wait_for("the last resource", SOON, last);
+        waited.unwrap_or_else(|error| panic!("node{host}: {error:#}\n{}", self.told()));
     }
 
     /// Waits until a host is a member that runs services.
@@ -134,10 +155,8 @@ fn nginx_follows_the_gateway_and_ignores_a_cable_that_heartbeat_did_not_use() {
     for host in 1..=2 {
         pair.lab.cut(host, &[Nic::Ring1], CableFault::Carrier).unwrap();
     }
-    let filter = "nft add table ip test && nft 'add chain ip test input { type filter hook input priority 0; }' \
-                  && nft add rule ip test input ip protocol icmp drop";
     let lost = SystemTime::now();
-    pair.lab.sh_ok(Endpoint::Host(1), filter).unwrap();
+    pair.lab.sh_ok(Endpoint::Host(1), BLOCK_PINGS).unwrap();
     pair.shows(&client, 2, lost);
     assert!(pair.told().contains("192.168.122.1"), "the log gives the reason: {}", pair.told());
     let found = SystemTime::now();
@@ -156,50 +175,42 @@ const MARIADB: &str = "[mariadbd]\nbind-address=0.0.0.0\ninit_file=/etc/mysql/cl
 /// keepalived is idle, because the cluster moves the address.
 const KEEPALIVED: &str = "global_defs {\n}\n";
 
+fn with_mariadb(options: LabOptions) -> LabOptions {
+    options
+        .file("/etc/mysql/mariadb.conf.d/90-client.cnf", MARIADB, 0o644)
+        .file("/etc/mysql/client.sql", "CREATE USER IF NOT EXISTS client@'%';\n", 0o644)
+        .file("/etc/keepalived/keepalived.conf", KEEPALIVED, 0o644)
+}
+
 #[test]
 fn database_moves_with_its_address_and_does_not_fail_back() {
-    let pair = Pair::boot("mysql", "192.168.0", 254, |options| {
-        options
-            .file("/etc/mysql/mariadb.conf.d/90-client.cnf", MARIADB, 0o644)
-            .file("/etc/mysql/client.sql", "CREATE USER IF NOT EXISTS client@'%';\n", 0o644)
-            .file("/etc/keepalived/keepalived.conf", KEEPALIVED, 0o644)
-    });
+    let pair = Pair::boot("mysql", "192.168.0", 254, with_mariadb);
     pair.import(
         "ha1=node1 ha2=node2",
         &["directive-unknown", "ucast-one-way", "setting-late", "key-weak", "label-dropped"],
     );
     let watch = pair.watch("192.168.0.4");
-    let query = "mariadb --skip-ssl --connect-timeout=2 -h 192.168.0.4 -u client -BN -e 'SELECT @@hostname'";
-    let runs_on = |host: usize| {
-        let answer =
-            || pair.lab.sh(Endpoint::Client, query).ok().filter(|done| done.stdout.trim() == host_name(host)).map(drop);
-        let waited = wait_for("the database", SOON, answer);
-        waited.unwrap_or_else(|error| panic!("node{host}: {error:#}\n{}", pair.told()));
-        let last = || pair.lab.sh(Endpoint::Host(host), "systemctl is-active keepalived").ok()?.ok().then_some(());
-        let waited = wait_for("the last resource", SOON, last);
-        waited.unwrap_or_else(|error| panic!("node{host}: {error:#}\n{}", pair.told()));
-    };
-    runs_on(1);
+    pair.database_runs_on(1);
     pair.wait_member(2);
 
     let told = pair.type_in("hb_standby");
     assert!(told.contains("Going standby [all]."), "{told}");
-    runs_on(2);
+    pair.database_runs_on(2);
     pair.type_in("hb_takeover");
-    runs_on(1);
+    pair.database_runs_on(1);
 
     pair.lab.cut(1, &[Nic::Ring0], CableFault::Carrier).unwrap();
-    runs_on(2);
+    pair.database_runs_on(2);
     pair.lab.heal().unwrap();
     pair.wait_member(1);
 
     pair.lab.sh_ok(Endpoint::Host(2), "systemctl poweroff").unwrap();
-    runs_on(1);
+    pair.database_runs_on(1);
     wait_for("the host to be off", SOON, || (!pair.lab.is_up(2)).then_some(())).unwrap();
     pair.lab.power_on(2).unwrap();
     pair.wait_member(2);
 
     pair.lab.power_off(1).unwrap();
-    runs_on(2);
+    pair.database_runs_on(2);
     watch.finish().unwrap();
 }

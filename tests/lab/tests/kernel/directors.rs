@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use lab::cluster::Fencing;
 use lab::{BMC_PASSWORD, BMC_USER, Endpoint, Lab, LabOptions, bmc_address, wait_for};
 
 use crate::SOON;
@@ -34,13 +35,14 @@ fn ccs(lab: &Lab, words: &str) -> String {
     done.stdout
 }
 
-fn import(lab: &Lab) {
+fn import(lab: &Lab, fencing: Fencing) {
     let folder = lab.folder().join("ha.d");
     fs::create_dir(&folder).unwrap();
     for file in ["ha.cf", "haresources", "authkeys", "ldirectord.cf"] {
         fs::copy(old_files().join(file), folder.join(file)).unwrap();
     }
-    let report = ccs(lab, "--import-heartbeat ha.d -f new.conf");
+    let answer = if fencing == Fencing::Absent { "without-fencing=yes" } else { "" };
+    let report = ccs(lab, &format!("--import-heartbeat ha.d -f new.conf {answer}"));
     for rule in ["ldirectord-comment", "ldirectord-misplaced"] {
         assert!(report.contains(&format!("[{rule}]")), "{rule} is missing: {report}");
     }
@@ -49,7 +51,7 @@ fn import(lab: &Lab) {
     let patient =
         ["<lvs ", "<ip "].iter().fold(conf, |conf, tag| conf.replace(tag, &format!("{tag}__enforce_timeouts=\"0\" ")));
     fs::write(lab.folder().join("new.conf"), patient).unwrap();
-    for host in 1..=2 {
+    for host in (1..=2).filter(|_| fencing == Fencing::Device) {
         let device = format!(
             "bmc{host} agent=fence_ipmilan ip={} username={BMC_USER} password={BMC_PASSWORD} lanplus=1 cipher=3 power_wait=0",
             bmc_address(host)
@@ -112,8 +114,8 @@ fn wait_problem(lab: &Lab, is_wanted: bool) {
     wait_for("the problem to begin or end", SOON, agrees).unwrap_or_else(|error| panic!("{error:#}\n{}", told(lab)));
 }
 
-#[test]
-fn load_balancers_of_heartbeat_come_over_with_their_mistakes() {
+/// Imports the pair, and runs the tests of the article. They leave the service on node2.
+fn import_and_test(fencing: Fencing) -> Lab {
     let options = LabOptions::hosts(3)
         .with_kernels()
         .unwrap()
@@ -132,7 +134,7 @@ fn load_balancers_of_heartbeat_come_over_with_their_mistakes() {
                    ip route add 192.168.1.0/24 via 192.168.2.200";
     wait_for("the web servers' host", SOON, || lab.sh(SERVERS, prepare).ok()?.ok().then_some(())).unwrap();
     ADDRESSES.iter().for_each(|address| start_server(&lab, address));
-    import(&lab);
+    import(&lab, fencing);
     wait_pages(&lab, "both servers", &ADDRESSES);
     wait_owner(&lab, 1);
 
@@ -154,8 +156,24 @@ fn load_balancers_of_heartbeat_come_over_with_their_mistakes() {
     ADDRESSES.iter().for_each(|address| start_server(&lab, address));
     wait_pages(&lab, "both servers again", &ADDRESSES);
     wait_problem(&lab, false);
+    lab
+}
 
+#[test]
+fn load_balancers_of_heartbeat_come_over_with_their_mistakes() {
+    let lab = import_and_test(Fencing::Device);
     lab.power_off(2).unwrap();
     wait_owner(&lab, 1);
     wait_pages(&lab, "both servers after a power failure", &ADDRESSES);
+}
+
+#[test]
+fn load_balancers_without_fencing_survive_a_pulled_plug() {
+    let lab = import_and_test(Fencing::Absent);
+    let _evidence = lab.evidence_on_panic();
+    lab.wait_survives("Yes", SOON).unwrap();
+    lab.pull_plug(2).unwrap();
+    wait_owner(&lab, 1);
+    // The replies pass through the gateway address of the web servers, so that address has moved, too.
+    wait_pages(&lab, "both servers after a pulled plug", &ADDRESSES);
 }

@@ -11,6 +11,7 @@ mod commands;
 mod database;
 mod detect;
 mod fault;
+mod keepalived;
 mod large;
 mod ours;
 mod pacemaker;
@@ -41,6 +42,8 @@ struct Arguments {
 enum Benchmark {
     /// The owner fails: the phases until another host answers.
     Failover(FailoverOptions),
+    /// Failover of two hosts without fencing, beside that of keepalived.
+    Keepalived(Count),
     /// Planned moves of a web server under load: failed requests and the longest gap.
     Relocate(Runs),
     /// Twenty services: the cost of an idle cluster, and the time until all are back after a power cut.
@@ -124,6 +127,7 @@ impl FailoverOptions {
 fn main() -> Result<()> {
     match Arguments::parse().what {
         Benchmark::Failover(wanted) => failover(&wanted),
+        Benchmark::Keepalived(Count { runs }) => keepalived::measure(runs),
         Benchmark::Relocate(wanted) => relocate(&wanted),
         Benchmark::Detect(wanted) => detect(&wanted),
         Benchmark::Services(wanted) => {

@@ -1,0 +1,162 @@
+//! Two hosts without a fence device: keepalived's defaults, beside what `ccs --setup fencing=none` writes.
+//!
+//! Both serve nginx at a floating address. With keepalived, nginx always runs on both hosts; rgmanager starts it.
+
+use std::net::{IpAddr, SocketAddrV4};
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, Result, ensure};
+use lab::cluster::SERVICE_ADDRESS;
+use lab::{CableFault, Endpoint, Lab, LabOptions, Nic, host_name, wait_for};
+
+use crate::phases::spread;
+
+const LIMIT: Duration = Duration::from_secs(120);
+/// More than twice the time in which either manager detects a failure.
+const OBSERVED: Duration = Duration::from_secs(8);
+
+type Injection = fn(&Lab, usize) -> Result<SystemTime>;
+
+const FAILURES: [(&str, Injection); 4] = [
+    ("its plug is pulled", Lab::pull_plug),
+    ("it hangs", Lab::hang),
+    ("its cable is pulled", |lab, host| lab.cut(host, &[Nic::Ring0], CableFault::Carrier)),
+    ("its processes hang; its kernel answers", Lab::freeze),
+];
+
+const HEARTBEAT_FAILURES: [(&str, Injection); 2] = [
+    ("the links stay up", |lab, _| lab.partition(&[&[1], &[2]], &[Nic::Ring1])),
+    ("both links go down", |lab, host| {
+        lab.cut(host, &[Nic::Ring1], CableFault::Carrier)?;
+        lab.cut(3 - host, &[Nic::Ring1], CableFault::Carrier)
+    }),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Manager {
+    Ours,
+    Keepalived,
+}
+
+struct Pair {
+    manager: Manager,
+    lab: Lab,
+    address: SocketAddrV4,
+}
+
+impl Pair {
+    /// The heartbeats use the interface `heartbeat`.
+    fn boot(manager: Manager, heartbeat: Nic) -> Result<Self> {
+        let mut options = LabOptions::hosts(2).powered_off();
+        if manager == Manager::Keepalived {
+            options = options.enable("nginx.service").enable("keepalived.service");
+        }
+        let lab = Lab::create(options)?;
+        for host in 1..=2 {
+            lab.put(host, "/var/www/html/index.html", format!("{}\n", host_name(host)), 0o644)?;
+            if manager == Manager::Keepalived {
+                lab.put(host, "/etc/keepalived/keepalived.conf", keepalived_conf(host, heartbeat), 0o644)?;
+            }
+        }
+        lab.power_on_all()?;
+        if manager == Manager::Ours {
+            set_up(&lab, heartbeat)?;
+        }
+        Ok(Self { manager, lab, address: SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80) })
+    }
+
+    fn holders(&self) -> Vec<usize> {
+        self.lab.holders(IpAddr::V4(*self.address.ip()))
+    }
+
+    /// Repairs everything, and waits until the pair is ready for a failure. Returns the owner.
+    fn settle(&self) -> Result<usize> {
+        self.lab.heal()?;
+        (1..=2).try_for_each(|host| self.lab.restore(host).map(drop))?;
+        match self.manager {
+            Manager::Ours => self.lab.wait_survives("Yes", LIMIT)?,
+            Manager::Keepalived => wait_for("node1 to be the master", LIMIT, || (self.holders() == [1]).then_some(()))?,
+        }
+        wait_for("one holder", LIMIT, || <[usize; 1]>::try_from(self.holders()).ok()).map(|[owner]| owner)
+    }
+
+    /// Seconds from the failure of the owner until the other host responds.
+    fn outage(&self, inject: Injection, pause: Duration) -> Result<f64> {
+        let owner = self.settle()?;
+        let client = self.lab.poll_http(self.address, "/")?;
+        client.wait_page(SystemTime::now(), LIMIT, |page| page == host_name(owner))?;
+        std::thread::sleep(pause);
+        let failed = inject(&self.lab, owner)?;
+        let answer = client.wait_page(failed, LIMIT, |page| page == host_name(3 - owner))?;
+        drop(client);
+        self.settle()?;
+        Ok(answer.ended.duration_since(failed)?.as_secs_f64())
+    }
+
+    fn holders_after(&self, inject: Injection) -> Result<usize> {
+        inject(&self.lab, self.settle()?)?;
+        std::thread::sleep(OBSERVED);
+        Ok(self.holders().len())
+    }
+}
+
+fn keepalived_conf(host: usize, heartbeat: Nic) -> String {
+    format!(
+        "vrrp_instance web {{\n  interface {}\n  virtual_router_id 51\n  priority {}\n  virtual_ipaddress {{\n    \
+         {SERVICE_ADDRESS}/24 dev eth0\n  }}\n}}\n",
+        heartbeat.device(),
+        102 - host
+    )
+}
+
+fn set_up(lab: &Lab, heartbeat: Nic) -> Result<()> {
+    (1..=2).try_for_each(|host| lab.sh_ok(Endpoint::Host(host), "echo ricci:westos | chpasswd").map(drop))?;
+    let nodes = if heartbeat == Nic::Ring0 { "node1,node2" } else { "node1-r1,node2-r1" };
+    let script = format!(
+        "ccs -p westos --setup prod nodes={nodes} fencing=none && \
+         ccs --addfromtemplate web template=nginx address={SERVICE_ADDRESS}/24 require_fencing=0"
+    );
+    let done = lab.exec_within(3 * LIMIT, Endpoint::Host(1), &["sh", "-c", &script])?;
+    ensure!(done.ok(), "{script}: {}{}", done.stdout, done.stderr);
+    Ok(())
+}
+
+fn boot_both(heartbeat: Nic) -> Result<[Pair; 2]> {
+    Ok([Pair::boot(Manager::Ours, heartbeat)?, Pair::boot(Manager::Keepalived, heartbeat)?])
+}
+
+fn print_row(title: &str, [ours, theirs]: [String; 2]) {
+    println!("{title:<42} {ours:<24} {theirs}");
+}
+
+/// Both pairs run side by side and fail in turns, so that a change of the load affects them alike.
+pub(crate) fn measure(runs: usize) -> Result<()> {
+    let names = || ["ours".to_owned(), "keepalived".to_owned()];
+    println!("Address + nginx on 2 hosts without fencing; one request per 10 ms; {runs} runs.");
+    println!("Seconds until the other host responds, min / median / max. {}", crate::load());
+    let pairs = boot_both(Nic::Ring0)?;
+    print_row("the owner fails", names());
+    for (title, inject) in FAILURES {
+        let mut outages = [Vec::new(), Vec::new()];
+        for run in 0..runs {
+            // Spreads the failures over keepalived's advertisement interval of a second.
+            let pause = Duration::from_millis(u64::try_from(1000 + 1000 * run / runs)?);
+            for (pair, times) in pairs.iter().zip(&mut outages) {
+                times.push(pair.outage(inject, pause).with_context(|| format!("{title}\n{}", pair.lab.evidence()))?);
+            }
+        }
+        print_row(title, outages.map(spread));
+    }
+    drop(pairs);
+
+    println!("\nHosts that hold the address after {OBSERVED:?}.");
+    let [ours, theirs] = boot_both(Nic::Ring1)?;
+    print_row("only the heartbeat cable is cut", names());
+    for (title, inject) in HEARTBEAT_FAILURES {
+        let count =
+            |pair: &Pair| pair.holders_after(inject).with_context(|| format!("{title}\n{}", pair.lab.evidence()));
+        print_row(title, [count(&ours)?.to_string(), count(&theirs)?.to_string()]);
+    }
+    println!("{}", crate::load());
+    Ok(())
+}
