@@ -86,7 +86,7 @@ impl DeleteNode {
         let needy = services.find(|it| it.database.as_ref().is_some_and(|it| it.irreplaceable.contains(&self.node)));
         let Some(service) = needy else { return Ok(()) };
         let (why, hint) = only_copy_refusal(&self.node, &service.name);
-        Err(self.explain(Failure::refused(Text::clauses([why.into(), hint.into()]))))
+        Err(self.refusal(Text::clauses([why.into(), hint.into()])))
     }
 
     /// The usual advice for a watchdog is to add a third node.
@@ -98,7 +98,11 @@ impl DeleteNode {
             )
             .into();
         }
-        Failure::refused(sentence!("Cannot delete {node}: {why}", node = self.node, why = failure.text()))
+        self.refusal(failure.text())
+    }
+
+    fn refusal(&self, why: Text) -> Failure {
+        Failure::refused(sentence!("Cannot delete {node}: {why}", node = self.node, why))
     }
 }
 

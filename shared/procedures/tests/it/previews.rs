@@ -92,7 +92,7 @@ fn node_with_the_only_copy_of_a_database_is_neither_stopped_nor_deleted() {
     world.backups.only_copy = Some("n1".into());
     let fake = Fake::new(world);
     let text = refusal(&fake, delete("n1"));
-    assert!(text.starts_with("n1 may have the only copy of the database db"), "{text}");
+    assert!(text.starts_with("Cannot delete n1: n1 may have the only copy of the database db"), "{text}");
     assert!(carry_through(&fake, &Job::new(&fake, "other", delete("n3"))));
 }
 
