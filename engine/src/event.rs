@@ -65,6 +65,8 @@ pub enum Event {
     CorosyncTimesSeen { times: CorosyncTimes },
     /// The answer to `Action::QueryGuest`.
     GuestQueried { victim: NodeId, power: GuestPower },
+    /// The answer to `Action::QueryLeave`. `has_left` is also false if the node did not answer.
+    LeaveQueried { node: NodeId, query: u64, has_left: bool },
     /// The host of each guest, as far as the hypervisors report it. Used only to find weak points.
     GuestHostsSeen { hosts: BTreeMap<NodeId, String> },
     /// An operator runs `fence_node` on this node. Followed by `FencedByHand`.
@@ -100,6 +102,9 @@ pub enum Event {
     SetAttribute { id: ChangeId, change: AttributeChange },
     /// Stop requested: the services move away, then the node sends its goodbye. Ends with `Action::Exit`.
     LeaveRequested,
+    /// All members are to leave together, so that no service moves. Followed by `LeaveRequested`. `powers_off`: the
+    /// machines are switched off next.
+    ClusterStopRequested { powers_off: bool },
     /// Restart requested: the daemon waits for its running agents, leaves the services running and ends with
     /// `Action::Exit`. The next daemon detects what runs and continues.
     RestartRequested,
@@ -209,6 +214,9 @@ pub enum Action {
     RunFence { id: FenceId, victim: NodeName, method: FenceMethod },
     /// Query the power of a lost guest from its hypervisors; answered by `GuestQueried`.
     QueryGuest { victim: NodeId, devices: Vec<FenceInstance> },
+    /// Query the node itself: has its last daemon left cleanly, in its present boot, and has none started since?
+    /// Answered by `LeaveQueried`.
+    QueryLeave { node: NodeId, query: u64 },
     /// Feed the watchdog no longer than this, also in later daemons, and never disarm it: the other members rely on the
     /// reset. `None`: they no longer do.
     FeedWatchdog { until: Option<Time> },

@@ -136,6 +136,11 @@ fn lost_members_first(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'
             Some(_) => Ok(()),
         };
     }
+    if let Proposal::Decide(_, DecisionMessage { decision: Decision::LeftCleanly { node }, .. }) = proposal
+        && !state.accepts_clean_leave(*node)
+    {
+        return unlawful(2, format!("node ID {node} has joined since its leave, or is being fenced"));
+    }
     // A migrating service always has a live owner.
     let migrates = matches!(proposal, Proposal::Decide(_, DecisionMessage { decision: Decision::Migrate { .. }, .. }));
     if !migrates

@@ -53,6 +53,7 @@ pub use state::fencing::guests::GuestAnswers;
 pub use state::fencing::losses::{FenceConfirmation, LostNode};
 pub use state::fencing::watchdogs::WatchdogPromise;
 pub use state::placement;
+pub use state::power_off::PowerOff;
 pub use state::record::{ActiveRequest, ServiceRecord};
 pub use state::replicated::{ConfConflict, Member, Offer, ReplicatedState, RequestRecord, StoredConf};
 pub use state::services::Services;

@@ -109,6 +109,8 @@ pub enum Message {
     ConfStored { version: ConfVersion, digest: ConfDigest, failed: Option<String> },
     /// The sender is leaving: move its services away.
     Leaving { incarnation: Incarnation },
+    /// All members are leaving: stop their services. `powers_off`: the machines are switched off next.
+    StopCluster { at: Time, incarnation: Incarnation, powers_off: bool },
     /// The sender exits. Its next daemon, perhaps of a newer release, takes over its services.
     Restarting { at: Time, incarnation: Incarnation },
     /// The sender runs no services and leaves. Lawful only if the state agrees.
@@ -273,6 +275,8 @@ pub enum Decision {
     Reset { victim: NodeId, waited_ms: u64 },
     /// The node is assumed to be off (`clean_start`, `skip_undefined`).
     Assume { node: NodeId, how: FenceConfirmationKind },
+    /// The node has been missing since the cluster was formed, and has confirmed that it left cleanly.
+    LeftCleanly { node: NodeId },
     /// The new configuration is active from now on.
     Switch { version: ConfVersion, digest: ConfDigest },
 }
@@ -402,6 +406,7 @@ impl Decision {
             Self::Prepare { .. } => Some(Feature::PreparedMove),
             Self::Reset { .. } => Some(Feature::Watchdog),
             Self::Stable { .. } => Some(Feature::RecoveryPauses),
+            Self::LeftCleanly { .. } => Some(Feature::CleanLeaves),
             Self::Migrate { .. } | Self::Decline { .. } => Some(Feature::Migration),
             _ => None,
         }
@@ -425,6 +430,7 @@ impl Message {
             Self::UpgradeRequired { .. } => Feature::UpgradeRequired,
             Self::MethodFinding { .. } => Feature::FenceDoubts,
             Self::LinkRestored { .. } => Feature::StartRetry,
+            Self::StopCluster { .. } => Feature::ClusterStop,
             Self::FencingByHand { .. } | Self::FencedByHand { .. } => Feature::FenceByHand,
             Self::Copy { copy: CopyState::Stopping | CopyState::Stopped, .. } => Feature::Copies,
             Self::Copy { .. } => Feature::ReadyCopies,

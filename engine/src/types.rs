@@ -58,6 +58,9 @@ pub struct Intents {
     /// What agents have set for good.
     #[serde(default, skip_serializing_if = "PersistentAttributes::is_empty")]
     pub attributes: PersistentAttributes,
+    /// The members that were powered off together. Only the next formation of the cluster uses them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub powered_off: BTreeSet<NodeId>,
 }
 
 /// The administrator's intent for one service.

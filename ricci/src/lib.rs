@@ -14,6 +14,7 @@ pub mod cli;
 mod clock;
 mod cluster;
 mod control_socket;
+mod daemon_requests;
 mod fencing;
 mod health;
 mod host;

@@ -40,6 +40,7 @@ impl Engine {
         };
         let mut plan = make_plan(&joined.state, &joined.conf, &local, &mut self.agenda);
         plan.decisions.extend(self.resets());
+        self.plan_clean_leaves(now, &mut plan);
         Some(plan)
     }
 
@@ -134,6 +135,7 @@ fn outdated(state: &ReplicatedState, conf: &Conf, decide: &DecisionMessage) -> O
         },
         Decision::Unfenceable { victim: node }
         | Decision::Reset { victim: node, .. }
+        | Decision::LeftCleanly { node }
         | Decision::Assume { node, .. } => {
             (!state.lost.contains_key(node)).then(|| format!("node ID {node} is no longer lost"))
         }

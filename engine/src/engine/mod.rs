@@ -124,6 +124,9 @@ pub struct Engine {
     /// Larger states are sent in pieces.
     piece_bytes: usize,
     pub(crate) departure: LeaveProgress,
+    /// All members leave with this one.
+    leaves_with_all: bool,
+    leave_queries: fencing::clean_leaves::LeaveQueries,
     unanswered: BTreeMap<RequestId, Request>,
     /// The status at the last `StatusChanged`.
     dirty: bool,
@@ -191,6 +194,8 @@ impl Engine {
             protocol: PROTOCOL,
             piece_bytes: SNAPSHOT_PIECE_BYTES,
             departure: LeaveProgress::default(),
+            leaves_with_all: false,
+            leave_queries: fencing::clean_leaves::LeaveQueries::default(),
             unanswered: BTreeMap::new(),
             dirty: false,
             coordinator_before: None,
@@ -345,6 +350,8 @@ impl Engine {
             Event::ServiceLinkChanged { works } => self.handle_service_link(now, works, out),
             Event::TargetsSeen { targets, silent } => self.connectivity.take_in(targets, silent),
             Event::LeaveRequested => self.departure.leave(),
+            Event::ClusterStopRequested { powers_off } => self.request_cluster_stop(now, powers_off, out),
+            Event::LeaveQueried { node, query, has_left } => self.leave_queries.take_answer(node, query, has_left),
             Event::RestartRequested => self.departure.restart(),
             Event::RosterLoaded { database, saved } => self.databases.handle_loaded(database, saved),
             Event::RosterSaved { database, result } => self.databases.handle_saved(now, &database, result),
@@ -566,6 +573,9 @@ impl Engine {
                 }
             }),
             Message::Goodbye { incarnation } => self.handle_goodbye(from, incarnation, out),
+            Message::StopCluster { at, incarnation, powers_off } => {
+                self.handle_cluster_stop(at, (from, incarnation), powers_off, out)
+            }
             Message::Sees { at, incarnation, targets, changed } => self.fold(out, |state, conf, folded| {
                 let is_current = state.members.get(&from).is_some_and(|member| member.incarnation == incarnation);
                 let changed = targets.iter().filter(|target| changed.contains(&target.name));
@@ -641,6 +651,7 @@ impl Engine {
         self.follow_state(now, out);
         self.remember_losses(now);
         self.query_guests(now, out);
+        self.query_leaves(now, out);
         self.follow_countdown(now);
         self.follow_lease(now, out);
         self.tell_fenced_by_hand(now, out);

@@ -75,6 +75,7 @@ impl ReplicatedState {
             }
             Decision::Reset { victim, .. } => self.fold_reset(at, conf, *victim, folded),
             Decision::Assume { node, how } => self.account(at, conf, *node, how.clone(), false, folded),
+            Decision::LeftCleanly { node } => self.fold_clean_leave(at, conf, *node, folded),
             Decision::Switch { .. } => {
                 if let Some(offer) = self.offer.take() {
                     folded.fact(

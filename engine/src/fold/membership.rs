@@ -18,6 +18,7 @@ use crate::message::Hello;
 use crate::state::fencing::losses::LostNode;
 use crate::state::migration::can_migrate;
 use crate::state::placement::{eligible_nodes, situation};
+use crate::state::power_off::PowerOff;
 use crate::state::record::ServiceRecord;
 use crate::state::replicated::{Member, ReplicatedState, node_name};
 use crate::state::services::Services;
@@ -64,6 +65,7 @@ impl ReplicatedState {
             doubts: BTreeMap::new(),
             attributes: Attributes::default(),
             conf_conflict: None,
+            power_off: PowerOff::default(),
             requests: Vec::new(),
         };
         for service in &conf.services {
@@ -100,6 +102,7 @@ impl ReplicatedState {
             ),
             None,
         );
+        state.await_powered_off(at, conf, &intents.powered_off, folded);
         state
     }
 

@@ -4,6 +4,7 @@
 //! Nothing here depends on the local node, quorum or a timer. `law` checks decisions before they are applied.
 
 mod attributes;
+mod cluster_stop;
 mod conf;
 mod databases;
 mod decision;

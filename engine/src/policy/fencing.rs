@@ -77,7 +77,7 @@ pub(crate) fn due(
         // Nodes whose return has restored quorum have not reported yet that they are back (rhel6.md#fence-methods).
         // This delay applies only once: members that lose each other every few seconds must not delay the fencing
         // forever.
-        Some(since) => conf.fence_daemon.post_join_delay_s.map(|delay_s| due.max(since.plus_ms(in_ms(delay_s)))),
+        Some(since) => state.join_delay_s(conf, id).map(|delay_s| due.max(since.plus_ms(in_ms(delay_s)))),
         None => Some(due),
     }
 }
@@ -108,7 +108,7 @@ fn due_by_itself(
         return Some(local.now);
     }
     if lost.startup {
-        let delay_s = conf.fence_daemon.post_join_delay_s?;
+        let delay_s = state.join_delay_s(conf, id)?;
         return Some(state.formed_at.plus_ms(in_ms(delay_s)));
     }
     let seen = local.losses.get(&id).copied().unwrap_or(LossDetection {

@@ -32,6 +32,7 @@ impl PendingDecision {
             Decision::Fence { victim, attempt, .. } => Self::Fence(*victim, *attempt),
             Decision::Unfenceable { victim: node }
             | Decision::Reset { victim: node, .. }
+            | Decision::LeftCleanly { node }
             | Decision::Assume { node, .. } => Self::Node(*node),
             Decision::Switch { version, .. } => Self::Switch(*version),
         }

@@ -39,7 +39,7 @@ pub(crate) fn plan_services(
     let eligible_nodes = eligible_nodes(state);
     let mut load = Load::of(state, conf).with_reachability(local.reachability);
     // Founding members become clean within moments. If everything started on the first one, it would have to move.
-    let patience = state.formed_at.plus_ms(FOUNDING_PATIENCE_MS);
+    let patience = state.formed_at.plus_ms(state.booted_node_patience_ms().unwrap_or(FOUNDING_PATIENCE_MS));
     let founding = local.now < patience
         && state.members.values().any(|member| !member.clean && !member.leaving && !member.goodbye);
     if founding {

@@ -10,6 +10,7 @@ pub(crate) mod fencing;
 pub(crate) mod migration;
 pub mod placement;
 mod positions;
+pub(crate) mod power_off;
 pub(crate) mod reachability;
 pub(crate) mod record;
 pub(crate) mod removed_resources;

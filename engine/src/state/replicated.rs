@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::fencing::losses::{FenceConfirmation, LostNode};
 use crate::state::fencing::watchdogs::{WatchdogPromise, watchdog_method};
+use crate::state::power_off::PowerOff;
 use crate::state::removed_resources::Leftovers;
 use crate::state::services::Services;
 use crate::types::{Branch, Claim, ConfText, Doubts, Incarnation, Intent, Intents, Proofs};
@@ -70,6 +71,8 @@ pub struct ReplicatedState {
     /// Both sides of a split have changed cluster.conf. Kept until an operator saves a further version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conf_conflict: Option<ConfConflict>,
+    #[serde(default, skip_serializing_if = "PowerOff::is_empty")]
+    pub power_off: PowerOff,
     /// Requests, oldest first.
     pub requests: Vec<RequestRecord>,
 }
@@ -183,6 +186,13 @@ impl ReplicatedState {
         self.lost.get(&node).is_some_and(is_untouched) && !self.is_fenced_by_hand(node)
     }
 
+    /// Law 2: whether the node can be spared by its own word that it has left cleanly. A node that this history has
+    /// had as a member cannot: it may own services.
+    pub(crate) fn accepts_clean_leave(&self, node: NodeId) -> bool {
+        let is_unseen = self.lost.get(&node).is_some_and(|lost| lost.startup && lost.boot.is_none() && !lost.victim);
+        is_unseen && self.supports(Feature::CleanLeaves) && !self.is_fenced_by_hand(node)
+    }
+
     /// Law 6: whether a lost node that returns without a reboot must still be fenced.
     pub(crate) fn stays_victim(&self, node: NodeId) -> bool {
         let is_victim = self.lost.get(&node).is_some_and(|lost| lost.victim && lost.boot.is_some());
@@ -219,6 +229,7 @@ impl ReplicatedState {
             proofs: self.proofs.clone(),
             doubts: self.doubts.clone(),
             attributes: self.attributes.kept.clone(),
+            powered_off: self.power_off.ordered.clone(),
         }
     }
 

@@ -72,6 +72,7 @@ fn cluster(state: ServiceState, owner: Option<NodeId>) -> ReplicatedState {
         doubts: BTreeMap::new(),
         attributes: Default::default(),
         conf_conflict: None,
+        power_off: Default::default(),
         requests: Vec::new(),
     }
 }
@@ -366,6 +367,23 @@ fn watchdog_fences_only_an_armed_victim_after_the_whole_wait() {
     );
     state.lost.insert(N3, LostNode { victim: false, ..lost() });
     assert_eq!(rule(&state, text, u64::MAX), 2, "not a victim yet");
+}
+
+#[test]
+fn clean_leave_spares_only_a_node_that_has_never_joined_and_is_not_being_fenced() {
+    let unseen = || LostNode { startup: true, victim: false, ..lost() };
+    let rule = |lost: LostNode, protocol: u8| {
+        let mut state = cluster(ServiceState::Stopped, None);
+        state.members.remove(&N3);
+        state.members.values_mut().for_each(|member| member.protocol = protocol);
+        state.lost.insert(N3, lost);
+        broken(&state, Decision::LeftCleanly { node: N3 })
+    };
+    assert_eq!(rule(unseen(), engine::PROTOCOL), 0);
+    assert_eq!(rule(unseen(), 11), 2, "an older member would ignore it");
+    assert_eq!(rule(LostNode { victim: true, ..unseen() }, engine::PROTOCOL), 2);
+    let former_member = LostNode { startup: false, boot: Some(BootId("boot".into())), ..unseen() };
+    assert_eq!(rule(former_member, engine::PROTOCOL), 2);
 }
 
 /// n1 was promoted, and n2 and n3 are its guarantors.

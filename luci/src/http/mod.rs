@@ -210,6 +210,8 @@ fn cluster_pages() -> Vec<Route> {
         get("/clusters/{cluster}/nodes/{node}/why", AccessRule::Cluster(VIEWER), health::predictions::node_why),
         get("/clusters/{cluster}/nodes", AccessRule::Cluster(VIEWER), nodes::nodes),
         post("/clusters/{cluster}/nodes-order", AccessRule::Cluster(OPERATOR), nodes::actions::order_nodes),
+        get("/clusters/{cluster}/power-off", AccessRule::Cluster(OPERATOR), clusters::power_off::form),
+        post("/clusters/{cluster}/power-off", AccessRule::Cluster(OPERATOR), clusters::power_off::power_off),
         post(
             "/clusters/{cluster}/services-request",
             AccessRule::SomeServices(OPERATOR),

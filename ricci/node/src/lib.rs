@@ -5,6 +5,7 @@
 pub mod agents;
 pub mod applications;
 pub mod atomic_files;
+pub mod clean_leave;
 pub mod corosync;
 pub mod databases;
 pub mod distribution;

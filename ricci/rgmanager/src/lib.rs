@@ -21,6 +21,7 @@ pub mod readiness;
 #[cfg(test)]
 mod released;
 pub mod resources;
+pub mod ricci_sockets;
 pub mod service_files;
 pub mod take_over;
 

@@ -54,6 +54,8 @@ pub enum StartError {
     Refused(Box<Alarm>),
     #[error("cannot replace the packaged configuration of corosync")]
     Takeover(#[source] node::atomic_files::FileError),
+    #[error("cannot remove the record of the last leave")]
+    CleanLeave(#[source] node::atomic_files::FileError),
     #[error("cannot get the ID of this node from corosync; check it with: systemctl status corosync")]
     NoCorosync(#[source] query::QueryError),
     #[error("cannot unfence {node}; no services start on it. Check the devices in its <unfence> section")]

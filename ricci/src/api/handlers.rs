@@ -32,6 +32,7 @@ use serde::Deserialize;
 
 use super::openapi;
 use crate::app::App;
+use crate::app::last_operation::StopScope;
 use crate::clock::now_ms;
 use crate::cluster::{conf, corosync_key, other_cluster, secrets, task_marks};
 use crate::control_socket::{SocketError, StatusWatch, unexpected};
@@ -468,7 +469,17 @@ pub(super) async fn stop_cluster(
     Extension(manager): Extension<Manager>,
     JsonBody(stop): JsonBody<StopCluster>,
 ) -> Result<StatusCode, ApiError> {
-    app.operations.begin(&app, HostOperationKind::Stop, stop.disable, &manager.to_string()).await?;
+    let scope = if stop.all_nodes { StopScope::Cluster } else { StopScope::Node };
+    app.operations.begin_stop(&app, scope, stop.disable, &manager.to_string()).await?;
+    Ok(StatusCode::ACCEPTED)
+}
+
+pub(super) async fn power_off(
+    State(app): AppState,
+    Extension(manager): Extension<Manager>,
+) -> Result<StatusCode, ApiError> {
+    app.host.check_power_off().map_err(|error| ApiError::refused(error.to_string()))?;
+    app.operations.begin_stop(&app, StopScope::PowerOff, false, &manager.to_string()).await?;
     Ok(StatusCode::ACCEPTED)
 }
 

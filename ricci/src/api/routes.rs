@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use super::handlers;
 use crate::app::App;
 use crate::cluster::survival::{accept_risk, fail_service, repeat_checks, survival};
-use crate::cluster::{corosync_times, package_updates, peers, repair, tasks, witness};
+use crate::cluster::{clean_leaves, corosync_times, package_updates, peers, repair, tasks, witness};
 use crate::fencing::fence_tests;
 use crate::health::{diagnosis, metrics, support, usage};
 use crate::http::caller::{Caller, Manager};
@@ -136,6 +136,12 @@ pub(crate) fn table() -> Vec<Route> {
         route(calls::PEER_ROOT, "Confirm a login of root, for a node with the same key.", root_login::confirm).open(),
         route(calls::PEER_CALL, "Confirm a call of this node, for a node with the same key.", peers::confirm_call)
             .open(),
+        route(
+            calls::PEER_CLEAN_LEAVE,
+            "Confirm a clean leave, for a node with the same key.",
+            clean_leaves::answer_peer,
+        )
+        .open(),
         route(calls::NODE, "Status of this node.", handlers::node),
         route(calls::HEALTH, "Disk space, clock, certificates and links of this node.", handlers::node_health),
         route(calls::DIAGNOSIS, "Why a node has not joined or `service` does not run.", diagnosis::diagnosis),
@@ -230,6 +236,7 @@ pub(crate) fn table() -> Vec<Route> {
         route(calls::MAKE_COROSYNC_KEY, "Create a corosync key if there is none.", handlers::make_corosync_key),
         route(calls::START_CLUSTER, "Start the cluster on this node.", handlers::start_cluster).status(202),
         route(calls::STOP_CLUSTER, "Stop the cluster on this node.", handlers::stop_cluster).status(202),
+        route(calls::POWER_OFF, "Stop the whole cluster, and power this node off.", handlers::power_off).status(202),
         route(calls::REBOOT, "Reboot this node.", handlers::reboot).status(202),
         route(calls::PACKAGES, "Whether package updates are allowed, and the latest one.", package_updates::state),
         route(calls::UPDATE_PACKAGES, "Update all packages of this node.", package_updates::update).status(202),

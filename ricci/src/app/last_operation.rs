@@ -20,6 +20,35 @@ pub(crate) struct OperationRecord {
     /// Also change whether the cluster starts at boot.
     pub(crate) at_boot: bool,
     pub(crate) boot_id: BootId,
+    /// Not a kind of operation, because earlier managers could not read the report of a node with a new kind.
+    #[serde(default, skip_serializing_if = "StopScope::is_node")]
+    pub(crate) scope: StopScope,
+}
+
+/// What a stop includes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum StopScope {
+    /// The services move to other nodes.
+    #[default]
+    Node,
+    /// All members leave together.
+    Cluster,
+    /// Like `Cluster`, and then this node is powered off.
+    PowerOff,
+}
+
+impl StopScope {
+    fn is_node(&self) -> bool {
+        *self == Self::Node
+    }
+}
+
+impl OperationRecord {
+    /// Such an operation is complete once the node has booted again.
+    pub(crate) fn ends_boot(&self) -> bool {
+        self.operation.kind == HostOperationKind::Reboot || self.scope == StopScope::PowerOff
+    }
 }
 
 /// The current or most recent operation.
@@ -56,8 +85,7 @@ impl Operations {
             Ok(()) => tracing::info!("{} of this node finished", name(record.operation.kind)),
             Err(why) => tracing::error!(error = why, "{} of this node failed", name(record.operation.kind)),
         }
-        // A reboot is complete once the node has booted again.
-        if record.operation.kind == HostOperationKind::Reboot && outcome.is_ok() {
+        if record.ends_boot() && outcome.is_ok() {
             return;
         }
         record.operation.ended_ms = Some(now_ms());

@@ -1,6 +1,7 @@
 //! This node as a part of a cluster: its configuration, key and secrets, starting and stopping, updates, tasks, calls
 //! of other nodes, and the witness.
 
+pub(crate) mod clean_leaves;
 pub(crate) mod conf;
 pub(crate) mod corosync_key;
 pub(crate) mod corosync_times;

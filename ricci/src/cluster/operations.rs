@@ -1,16 +1,17 @@
-//! Starts and stops this node's cluster software, and reboots the node. Each operation is saved before it is accepted,
-//! runs in one task, and resumes if ricci was killed. The node report shows the result. Only one runs at a time; a
-//! reboot cancels any other.
+//! Starts and stops this node's cluster software, and reboots the node or powers it off. Each operation is saved before
+//! it is accepted, runs in one task, and resumes if ricci was killed. The node report shows the result. Only one runs at
+//! a time; a reboot cancels any other.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use management::wire::api::{HostOperation, HostOperationKind};
+use model::control_socket::SocketRequest;
 use tokio::time::{Instant, sleep};
 
 use super::conf;
 use crate::app::App;
-use crate::app::last_operation::{OperationRecord, Operations, State, name};
+use crate::app::last_operation::{OperationRecord, Operations, State, StopScope, name};
 use crate::clock::now_ms;
 use crate::control_socket::LISTEN_POLL;
 use crate::host::{Daemon, Host};
@@ -19,6 +20,10 @@ use node::atomic_files;
 
 /// Time to send the response before rebooting.
 const REBOOT_PAUSE: Duration = Duration::from_millis(500);
+/// Time for the manager to see that the cluster has stopped on all nodes. It may run on this one.
+const POWER_OFF_PAUSE: Duration = Duration::from_secs(3);
+/// rgmanager accepts a stop of the cluster at once.
+const ACCEPT_WAIT: Duration = Duration::from_secs(10);
 /// rgmanager listens as soon as it has read its configuration.
 const LISTEN_WAIT: Duration = Duration::from_secs(30);
 
@@ -31,9 +36,32 @@ impl Operations {
         at_boot: bool,
         origin: &str,
     ) -> Result<(), ApiError> {
+        self.accept(app, (kind, StopScope::Node), at_boot, origin).await
+    }
+
+    /// Like `begin`, for a stop that may include more than this node's daemons.
+    pub(crate) async fn begin_stop(
+        &self,
+        app: &Arc<App>,
+        scope: StopScope,
+        at_boot: bool,
+        origin: &str,
+    ) -> Result<(), ApiError> {
+        self.accept(app, (HostOperationKind::Stop, scope), at_boot, origin).await
+    }
+
+    async fn accept(
+        &self,
+        app: &Arc<App>,
+        (kind, scope): (HostOperationKind, StopScope),
+        at_boot: bool,
+        origin: &str,
+    ) -> Result<(), ApiError> {
         let mut state = self.state.lock().await;
         if let Some(running) = state.running() {
-            if running.operation.kind == kind && running.at_boot == at_boot {
+            // --stopall also waits for a node that is stopping already.
+            let is_same_end = (running.scope == StopScope::PowerOff) == (scope == StopScope::PowerOff);
+            if running.operation.kind == kind && running.at_boot == at_boot && is_same_end {
                 return Ok(());
             }
             if kind != HostOperationKind::Reboot {
@@ -46,7 +74,7 @@ impl Operations {
         }
         let operation =
             HostOperation { kind, origin: origin.to_owned(), since_ms: now_ms(), ended_ms: None, failure: None };
-        let record = OperationRecord { operation, at_boot, boot_id: app.boot_id.clone() };
+        let record = OperationRecord { operation, at_boot, boot_id: app.boot_id.clone(), scope };
         self.store(&record).await?;
         tracing::info!(origin, at_boot, "{} of this node accepted", name(kind));
         if let Some(task) = state.task.take() {
@@ -65,7 +93,7 @@ impl Operations {
                 self.launch(&mut state, app, record);
             } else {
                 record.operation.ended_ms = Some(now_ms());
-                record.operation.failure = (record.operation.kind != HostOperationKind::Reboot).then(|| {
+                record.operation.failure = (!record.ends_boot()).then(|| {
                     "the node rebooted before the operation finished; repeat it if it is still needed".to_owned()
                 });
                 self.store(&record).await?;
@@ -115,13 +143,30 @@ async fn carry_out(app: &App, record: &OperationRecord) -> Result<(), String> {
             if record.at_boot {
                 host.set_enabled(false).await.map_err(|error| told(&error))?;
             }
+            let powers_off = record.scope == StopScope::PowerOff;
+            if record.scope != StopScope::Node {
+                stop_all_members(app, powers_off).await;
+            }
             host.stop(Daemon::Rgmanager).await.map_err(|error| told(&error))?;
-            host.stop(Daemon::Corosync).await.map_err(|error| told(&error))
+            host.stop(Daemon::Corosync).await.map_err(|error| told(&error))?;
+            if powers_off {
+                sleep(POWER_OFF_PAUSE).await;
+                host.power_off().await.map_err(|error| told(&error))?;
+            }
+            Ok(())
         }
         HostOperationKind::Reboot => {
             sleep(REBOOT_PAUSE).await;
             host.reboot().await.map_err(|error| told(&error))
         }
+    }
+}
+
+/// Every node does this first, so that no service moves whichever node stops first. The request fails if rgmanager has
+/// already left, or is of an earlier release; an ordinary stop follows in any case.
+async fn stop_all_members(app: &App, powers_off: bool) {
+    if let Err(error) = app.rgmanager.ask(&SocketRequest::StopCluster { powers_off }, ACCEPT_WAIT).await {
+        tracing::debug!("rgmanager did not stop the other members: {}", model::chain(&error));
     }
 }
 

@@ -73,6 +73,8 @@ pub(super) enum HostError {
         #[source]
         source: std::io::Error,
     },
+    #[error("cannot power off a node without systemd; run ccs --stopall --nodisable, then shut it down manually")]
+    NoPowerOff,
     #[error("the kernel refused to reboot")]
     Reboot(#[source] std::io::Error),
 }
@@ -131,6 +133,22 @@ impl Host {
         match self {
             Self::Systemd(systemd) => systemd.reboot().await,
             Self::Direct(direct) => direct.reboot().await,
+        }
+    }
+
+    /// Only an init can unmount the disks and end the other programs.
+    pub(super) fn check_power_off(&self) -> Result<(), HostError> {
+        match self {
+            Self::Systemd(_) => Ok(()),
+            Self::Direct(_) => Err(HostError::NoPowerOff),
+        }
+    }
+
+    /// Shuts the node down. Returns once the shutdown has started.
+    pub(super) async fn power_off(&self) -> Result<(), HostError> {
+        match self {
+            Self::Systemd(systemd) => systemd.power_off().await,
+            Self::Direct(_) => Err(HostError::NoPowerOff),
         }
     }
 

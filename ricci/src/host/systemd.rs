@@ -70,6 +70,10 @@ impl Systemd {
     pub(super) async fn reboot(&self) -> Result<(), HostError> {
         succeed(&["reboot"], START_WAIT).await
     }
+
+    pub(super) async fn power_off(&self) -> Result<(), HostError> {
+        succeed(&["poweroff"], START_WAIT).await
+    }
 }
 
 fn unit(daemon: Daemon) -> &'static str {

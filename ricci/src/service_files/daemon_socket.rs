@@ -1,22 +1,19 @@
 //! The socket on which rgmanager asks for a look at the files of a service.
 
-use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rgmanager::service_files::Result;
 use rgmanager::service_files::store::Store;
-use rgmanager::service_files::watch::{MESSAGE_BYTES_MAX, ScanRequest, ScanResponse, ScanTrigger, socket_beside};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{UnixListener, UnixStream};
+use rgmanager::service_files::watch::{ScanRequest, ScanResponse, ScanTrigger, socket_beside};
 
 use super::context::{Context, STATUS_LIFE};
 use super::{comparison, owner, standby};
 use crate::app::App;
+use crate::daemon_requests;
 
 /// For the proposed paths that a declaration leaves out.
 const COMPARE_EVERY: Duration = Duration::from_secs(60);
-const REQUEST_WAIT: Duration = Duration::from_secs(10);
 /// A task saves its declaration within this time, or has ended.
 const EXPECTED_LIFE: Duration = Duration::from_secs(330);
 
@@ -28,28 +25,8 @@ pub(crate) async fn listen(app: Arc<App>) {
         }
     }
     let path = socket_beside(&app.options.socket);
-    drop(std::fs::remove_file(&path));
-    let restrict =
-        |listener| std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).map(|()| listener);
-    let listener = match UnixListener::bind(&path).and_then(restrict) {
-        Ok(listener) => listener,
-        Err(error) => {
-            return tracing::warn!("cannot listen on {}, so no files follow their services: {error}", path.display());
-        }
-    };
-    loop {
-        match listener.accept().await {
-            Ok((stream, _)) => drop(tokio::spawn(serve(Arc::clone(&app), stream))),
-            Err(_) => tokio::time::sleep(Duration::from_secs(1)).await,
-        }
-    }
-}
-
-async fn serve(app: Arc<App>, mut stream: UnixStream) -> std::io::Result<()> {
-    let mut request = Vec::new();
-    tokio::time::timeout(REQUEST_WAIT, (&mut stream).take(MESSAGE_BYTES_MAX).read_to_end(&mut request)).await??;
-    let seen = look(app, serde_json::from_slice(&request)?).await;
-    stream.write_all(&serde_json::to_vec(&seen)?).await
+    let error = daemon_requests::listen(&path, move |request| look(Arc::clone(&app), request)).await;
+    tracing::warn!("cannot listen on {}, so no files follow their services: {error}", path.display());
 }
 
 /// The look continues if its caller gives up, so that no change stays unfinished.

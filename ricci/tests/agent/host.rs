@@ -9,6 +9,8 @@ use crate::support::{FakeRgmanager, Manager, Node, problem};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use management::wire::api::ProblemCode;
+use model::control_socket::Reply;
+use model::control_socket::SocketRequest::StopCluster;
 use reqwest::StatusCode;
 use serde_json::json;
 
@@ -175,6 +177,22 @@ async fn an_enabled_cluster_starts_after_a_boot_and_only_then() {
     let ended = again.operation_ended(&node).await;
     assert_eq!((&ended["kind"], &ended["origin"]), (&json!("start"), &json!("start at boot")));
     assert_eq!(again.json(&node, "/v1/node").await["corosync"]["running"], true);
+}
+
+#[tokio::test]
+async fn only_a_stop_of_all_nodes_stops_the_other_members_and_a_power_off_needs_systemd() {
+    let node = Node::start();
+    let manager = ready(&node).await;
+    let rgmanager = FakeRgmanager::listen(&node, |_| vec![Reply::Done]);
+    let stops = || Vec::from_iter(rgmanager.asked().into_iter().filter(|it| matches!(it, StopCluster { .. })));
+    problem(manager.post(&node, "/v1/cluster/power-off", &json!({})).await, 409, ProblemCode::Refused).await;
+    for (body, expected) in
+        [(json!({}), vec![]), (json!({ "all_nodes": true }), vec![StopCluster { powers_off: false }])]
+    {
+        assert_eq!(manager.post(&node, "/v1/cluster/stop", &body).await.status(), StatusCode::ACCEPTED);
+        assert_eq!(manager.operation_ended(&node).await["failure"], json!(null));
+        assert_eq!(stops(), expected);
+    }
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 /// Every path but the liveness check and pairing.
-const PINNED: [(&str, &str); 25] = [
+const PINNED: [(&str, &str); 26] = [
     ("GET", "/v1/node"),
     ("GET", "/v1/status"),
     ("GET", "/v1/status/stream"),
@@ -25,6 +25,7 @@ const PINNED: [(&str, &str); 25] = [
     ("GET", "/v1/cluster/key"),
     ("POST", "/v1/cluster/start"),
     ("POST", "/v1/cluster/stop"),
+    ("POST", "/v1/cluster/power-off"),
     ("POST", "/v1/reboot"),
     ("POST", "/v1/claims"),
     ("GET", "/v1/tasks"),

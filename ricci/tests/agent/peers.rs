@@ -8,6 +8,7 @@ use commands::cluster::peer_client::{PeerClient, question};
 use management::wire::api::path;
 use model::conf::cluster::corosync;
 use model::control_socket::Reply;
+use model::ids::{BootId, NodeId};
 use node::fingerprint::Fingerprint;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::{Value, json};
@@ -164,4 +165,49 @@ async fn member_of_an_earlier_release_gets_files_at_its_own_and_at_floating_addr
         assert_eq!(Client::From(source).gets(&asked).await, "files bundle facts", "{source}");
     }
     assert_eq!(Client::From(ELSEWHERE).gets(&asked).await, "bundle facts");
+}
+
+/// Asks a ricci as its own rgmanager does.
+async fn confirms_clean_leave(asking: &Node, id: u32) -> bool {
+    let socket = rgmanager::ricci_sockets::for_clean_leaves(&asking.path("rgmanager.sk"));
+    let connect = async {
+        loop {
+            match tokio::net::UnixStream::connect(&socket).await {
+                Ok(stream) => return stream,
+                Err(_) => tokio::time::sleep(std::time::Duration::from_millis(20)).await,
+            }
+        }
+    };
+    let mut stream = tokio::time::timeout(std::time::Duration::from_secs(30), connect).await.unwrap();
+    stream.write_all(json!([id, ASKED]).to_string().as_bytes()).await.unwrap();
+    stream.shutdown().await.unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await.unwrap();
+    answer.parse().unwrap()
+}
+
+#[tokio::test]
+async fn clean_leave_counts_only_for_its_node_its_boot_and_its_key_and_not_beside_a_daemon() {
+    let mut asked = start(ASKED, 0);
+    let member = start(MEMBER, asked.port);
+    let socket = asked.path("rgmanager.sk");
+    let record = |boot: &str| node::clean_leave::write(&socket, NodeId(1), BootId(boot.into())).unwrap();
+    assert!(!confirms_clean_leave(&member, 1).await, "no record");
+    record("boot-zero");
+    assert!(!confirms_clean_leave(&member, 1).await, "an earlier boot");
+    record("boot-one");
+    assert!(confirms_clean_leave(&member, 1).await);
+    assert!(!confirms_clean_leave(&member, 3).await, "the name leads to another node");
+
+    let key = asked.path("etc/corosync/authkey");
+    std::fs::write(&key, [8; 128]).unwrap();
+    assert!(!confirms_clean_leave(&member, 1).await, "another cluster");
+    std::fs::write(&key, KEY).unwrap();
+
+    let daemon = std::os::unix::net::UnixListener::bind(&socket).unwrap();
+    assert!(!confirms_clean_leave(&member, 1).await, "a daemon of an earlier release runs");
+    drop(daemon);
+    assert!(confirms_clean_leave(&member, 1).await);
+    asked.kill();
+    assert!(!confirms_clean_leave(&member, 1).await, "no answer");
 }

@@ -20,6 +20,7 @@ use management::setup::storage::{Inspection, InspectionRequest, NodeStorage, Ste
 use management::setup::witness::{ProbeWitness, WitnessCertificate, WitnessProbe, WitnessVote};
 use management::wire::api::{self, StorageStepResult, path};
 use management::wire::bundle::{BundlePart, PART_MAX_BYTES, PeerBundleAnswer, PeerBundleQuestion};
+use management::wire::clean_leave::CleanLeaveAnswer;
 use management::wire::logs::{LogQuery, NodeLog};
 use management::wire::managers::{KeyProof, PairedManagers, Revocation, RootLogin, RootQuestion};
 use management::wire::packages::{NodePackages, UpdatePackages};
@@ -54,6 +55,7 @@ pub const REVOKE: Call<Revocation, ()> = Call::new(Post, path::REVOCATIONS).abil
 pub const ROOT_LOGIN: Call<RootLogin, KeyProof> = Call::new(Post, "/v1/root/login").server_timeout_s(30);
 pub const PEER_ROOT: Call<RootQuestion, KeyProof> = Call::new(Post, "/v1/root/peer");
 pub const PEER_CALL: Call<RootQuestion, KeyProof> = Call::new(Post, "/v1/calls/peer");
+pub const PEER_CLEAN_LEAVE: Call<KeyProof, CleanLeaveAnswer> = Call::new(Post, "/v1/clean-leave/peer");
 pub const NODE: Call<(), api::NodeReport> =
     Call::new(Get, path::NODE).server_timeout_s(WITH_SYSTEMD_S).tolerate_stalls();
 pub const HEALTH: Call<(), api::NodeHealth> =
@@ -178,6 +180,8 @@ pub const MAKE_COROSYNC_KEY: Call<(), api::CorosyncKey> =
     Call::new(Post, path::COROSYNC_KEY).server_timeout_s(WITH_SYSTEMD_S).tolerate_stalls();
 pub const START_CLUSTER: Call<api::StartCluster, ()> = Call::new(Post, path::CLUSTER_START).tolerate_stalls();
 pub const STOP_CLUSTER: Call<api::StopCluster, ()> = Call::new(Post, path::CLUSTER_STOP).tolerate_stalls();
+pub const POWER_OFF: Call<(), ()> =
+    Call::new(Post, path::CLUSTER_POWER_OFF).tolerate_stalls().ability("power off the cluster");
 pub const REBOOT: Call<(), ()> = Call::new(Post, path::REBOOT).tolerate_stalls();
 pub const PACKAGES: Call<(), NodePackages> = Call::new(Get, path::PACKAGE_UPDATE).ability("update packages");
 pub const UPDATE_PACKAGES: Call<UpdatePackages, ()> =

@@ -72,6 +72,10 @@ pub enum Feature {
     MergedHalves,
     /// The recovery of a service that keeps failing right after its start slows down.
     RecoveryPauses,
+    /// All members leave together, and no service moves.
+    ClusterStop,
+    /// A node that is missing when the cluster forms is not fenced if it confirms that it has left cleanly.
+    CleanLeaves,
     /// Members share their doubts about fence methods, and do not rely on a method that was disproved.
     FenceDoubts,
     /// The watchdog of a guest counts only after its hypervisor was queried.
@@ -179,6 +183,7 @@ impl Feature {
             | Self::ServiceFiles
             | Self::Deployments
             | Self::VolumeStore => 11,
+            Self::ClusterStop | Self::CleanLeaves => 12,
             Self::DataIdentity | Self::MergedHalves | Self::RecoveryPauses => 12,
         }
     }

@@ -366,6 +366,8 @@ impl<'a> Stage<'a> {
                 sim.nodes.get_mut(&id).context("there is no such node")?.speaks = speaks;
             }
             ["pieces", bytes] => sim.params.piece_bytes = bytes.parse()?,
+            ["stopall", node] => sim.stop_cluster(parse_node(node)?, false),
+            ["poweroffall", node] => sim.stop_cluster(parse_node(node)?, true),
             ["leave", node] => sim.leave(parse_node(node)?),
             ["dies", resource, "on", node] => die(sim, resource, parse_node(node)?)?,
             ["exits", "never"] => sim.early_exits = None,

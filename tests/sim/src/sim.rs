@@ -67,6 +67,14 @@ pub enum Task {
     },
     /// The only other node queries the fence devices of a node that is not responding.
     QueryPower(NodeId),
+    /// The answer of a missing node arrives at a daemon.
+    LeaveAnswer {
+        by: NodeId,
+        pid: u32,
+        node: NodeId,
+        query: u64,
+        has_left: bool,
+    },
     /// The hypervisor of a lost guest answers a daemon.
     GuestAnswer {
         by: NodeId,
@@ -147,6 +155,8 @@ pub struct Node {
     pub daemon: Option<Daemon>,
     /// Whether corosync and the daemon are started again when they are not running.
     pub starts: bool,
+    /// Its last daemon has left cleanly in this boot.
+    pub has_left: bool,
     /// The protocol version of its installed release.
     pub speaks: u8,
     /// corosync still waits to see all nodes once (`wait_for_all`).
@@ -444,6 +454,7 @@ impl Sim {
             disk: Disk { conf: conf.clone(), stored: None, intents: None, history: None },
             daemon: None,
             starts: true,
+            has_left: false,
             speaks: engine::PROTOCOL,
             waits_for_all: false,
             quorum: (0, false),
@@ -503,6 +514,11 @@ impl Sim {
             Task::RunEnd(node, key) => self.run_end(node, key),
             Task::FenceEffect { victim, boots, waited_on } => self.fence_effect(victim, boots, waited_on),
             Task::GuestAnswer { by, pid, victim } => self.answer_for_guest(by, pid, victim),
+            Task::LeaveAnswer { by, pid, node, query, has_left } => {
+                if self.lives(by, pid) {
+                    self.happen(by, Event::LeaveQueried { node, query, has_left });
+                }
+            }
             Task::QueryPower(node) => self.query_power(node),
             Task::ByHandEnd { by, pid, victim, tried } => self.by_hand_end(by, pid, victim, tried),
             Task::FenceEnd { by, pid, id, succeeded, devices } => self.fence_end(by, pid, id, succeeded, devices),
@@ -868,6 +884,7 @@ impl Sim {
             return;
         }
         self.had_older_member |= node.speaks < engine::PROTOCOL;
+        node.has_left = false;
         let orphans: Vec<u64> = node.runs.keys().copied().collect();
         let event = Event::Booted {
             node: id,
@@ -920,6 +937,7 @@ impl Sim {
     pub fn power_off(&mut self, id: NodeId) {
         let Some(node) = self.nodes.get_mut(&id).filter(|node| node.power) else { return };
         node.power = false;
+        node.has_left = false;
         node.watchdog.power_off();
         node.frozen = false;
         node.frozen_tasks.clear();
@@ -1016,6 +1034,7 @@ impl Task {
             | Self::FenceEnd { by: node, .. }
             | Self::ByHandEnd { by: node, .. }
             | Self::GuestAnswer { by: node, .. }
+            | Self::LeaveAnswer { by: node, .. }
             | Self::ConfStored { node, .. }
             | Self::TellCorosyncLost(node, _)
             | Self::Notice { node, .. }

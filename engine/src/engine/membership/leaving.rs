@@ -41,6 +41,11 @@ impl Engine {
         self.stage = DaemonPhase::Ended;
     }
 
+    /// Whether the daemon has ended after its goodbye, which it sends only when it runs nothing.
+    pub fn has_left_cleanly(&self) -> bool {
+        self.stage == DaemonPhase::Ended && self.departure == LeaveProgress::Goodbye
+    }
+
     /// Leaves: the services move away, then the node sends a goodbye and exits when that is delivered.
     pub(crate) fn leave_by_steps(&mut self, out: &mut EngineOutput) {
         let LeaveProgress::Leaving { announced } = self.departure else { return };
@@ -58,7 +63,7 @@ impl Engine {
                     self.departure = LeaveProgress::Leaving { announced: true };
                     out.multicast(Message::Leaving { incarnation });
                 }
-                joined.state.owes(self.me).is_some()
+                joined.state.owes(self.me).is_some() || self.awaits_other_members()
             }
             None => {
                 self.runner.stop_all(ServicesToKeep::Nothing, &mut out.actions);

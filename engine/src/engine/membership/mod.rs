@@ -1,5 +1,6 @@
 //! This node as a member of the group: joining and leaving, the ring, and quorum.
 
+mod cluster_stop;
 mod joining;
 mod leaving;
 mod merging;

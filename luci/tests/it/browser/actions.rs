@@ -1302,6 +1302,8 @@ const ELSEWHERE: &[&str] = &[
     "/clusters/{cluster}/services/{service}/test-restore",
     // `network_work`.
     "/clusters/{cluster}/network-work",
+    // `power_off`.
+    "/clusters/{cluster}/power-off",
     // `keys`.
     "/clusters/{cluster}/managers",
     // `witness` here, and `quorum_device` on hosts.

@@ -8,4 +8,5 @@ mod killed;
 mod maintenance;
 mod network_work;
 mod pacemaker;
+mod power_off;
 mod witness;

@@ -339,6 +339,7 @@ impl Fake {
             .route(path::CLUSTER_STOP, post(stop))
             .route(path::CLUSTER, delete(forget))
             .route(path::REBOOT, post(reboot))
+            .route(path::CLUSTER_POWER_OFF, post(power_off))
             .route(calls::CLAIM.spec.path, post(claim))
             .route(path::PACKAGE_UPDATE, get(packages).post(update_packages))
             .layer(middleware::from_fn_with_state(server.clone(), only_paired));
@@ -1664,6 +1665,14 @@ async fn stop(State(server): State<Server>) -> StatusCode {
             FactKind::NodeLeft,
             &format!("{} left the cluster", server.name),
         );
+    });
+    StatusCode::ACCEPTED
+}
+
+async fn power_off(State(server): State<Server>) -> StatusCode {
+    server.fake.change(|world| {
+        world.nodes.get_mut(&server.name).expect("node").running = false;
+        world.maintenance.push(format!("power off {}", server.name));
     });
     StatusCode::ACCEPTED
 }

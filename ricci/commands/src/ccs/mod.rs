@@ -87,7 +87,7 @@ fn run(options: &Options) -> Result<String, CcsError> {
         Some(command) if let Some(format) = conf::import::format_of(command) => {
             conf::import::run(command, format, options)?
         }
-        Some(command @ ("start" | "stop" | "startall" | "stopall")) => operate(command, options)?,
+        Some(command @ ("start" | "stop" | "startall" | "stopall" | "poweroffall")) => operate(command, options)?,
         Some(command) => on_configuration(command, options)?,
     };
     let is_activated = options.activate && activate(options)?;
@@ -105,7 +105,8 @@ fn is_immediate(command: &str) -> bool {
 }
 
 fn needs_ricci(command: &str) -> bool {
-    plans::commands::is_known(command) || ["movesecrets", "start", "stop", "startall", "stopall"].contains(&command)
+    plans::commands::is_known(command)
+        || ["movesecrets", "start", "stop", "startall", "stopall", "poweroffall"].contains(&command)
 }
 
 /// The name of the draft for the selected cluster; `None` for a file.
@@ -297,6 +298,15 @@ fn operate(command: &str, options: &Options) -> Result<String, CcsError> {
     let conf = connection::target::host_conf(&remote)?.ok_or_else(|| {
         CcsError::new(format!("{} has no cluster.conf; create one with --createcluster", remote.host))
     })?;
+    if command == "poweroffall" {
+        return hosts.power_off_all(&conf.text, &remote.address);
+    }
+    if command == "stopall" && !options.keep_boot {
+        complain(
+            "ccs: note: --stopall also disables the start at boot, until --startall. To keep it, use --stopall \
+             --nodisable or --poweroffall",
+        );
+    }
     hosts.operate_all(&conf.text, &remote.address, kind, options.keep_boot)
 }
 

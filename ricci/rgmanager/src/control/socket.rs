@@ -118,6 +118,11 @@ pub enum Question {
         change: AttributeChange,
         reply: oneshot::Sender<Result<(), Sentence>>,
     },
+    /// Answered at once.
+    StopCluster {
+        powers_off: bool,
+        reply: oneshot::Sender<()>,
+    },
     /// Answered when nothing runs here any more and the node has left the group.
     Leave {
         reply: oneshot::Sender<()>,
@@ -384,6 +389,10 @@ impl ControlState {
                 let result = self.ask(client, soon, |reply| Question::SetAttribute { change, reply }).await?;
                 Ok(or_ended(result.map(|it| it.map_or_else(|why| Reply::Error { text: why.text() }, |()| Reply::Done))))
             }
+            SocketRequest::StopCluster { powers_off } => {
+                let begun = self.ask(client, soon, |reply| Question::StopCluster { powers_off, reply }).await?;
+                Ok(or_ended(begun.map(|()| Reply::Done)))
+            }
             SocketRequest::Leave => {
                 let left = self.ask(client, late, |reply| Question::Leave { reply }).await?;
                 // The daemon exits after leaving, so a lost reply also means that it has left.
@@ -517,6 +526,7 @@ fn needs_root(ask: &SocketRequest) -> bool {
         | SocketRequest::CheckConf { .. }
         | SocketRequest::FenceNode { .. }
         | SocketRequest::VerifyOff { .. }
+        | SocketRequest::StopCluster { .. }
         | SocketRequest::Leave => true,
     }
 }

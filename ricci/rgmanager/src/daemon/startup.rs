@@ -90,6 +90,8 @@ async fn serve(options: Options) -> Result<DaemonExit, StartError> {
         // This daemon has started nothing that would have to be stopped. A successor handles the signal in its loop.
         _ = reports.terminate.recv(), if !is_successor => return Ok(DaemonExit::Done(ExitReason::Left)),
     };
+    // Before anything can start here: other nodes rely on this record instead of fencing.
+    node::clean_leave::clear(&options.socket).map_err(StartError::CleanLeave)?;
     if let Some(model) = &model {
         FenceAddresses::in_folder(options.paths.corosync_dir()).remember(model);
     }

@@ -14,14 +14,13 @@ use model::sentence::Sentence;
 use model::status::{Alarm, AlarmKind};
 use node::corosync::conf;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::alarms::{AlarmReport, AlarmSource};
 use crate::machine::clock::Clock;
 use crate::resources::run::lock;
+use crate::ricci_sockets;
 
 const TICK: Duration = Duration::from_secs(2);
 /// For declared files, and while something is wrong.
@@ -41,7 +40,6 @@ const MOVE_LIMIT: Duration = Duration::from_secs(30);
 const LOOKS_MAX: usize = 4;
 /// Other alarms of the node must find room.
 const ALARMS_MAX: usize = 30;
-pub const MESSAGE_BYTES_MAX: u64 = 64 * 1024;
 
 /// Where ricci listens, for root only.
 pub fn socket_beside(control: &Path) -> PathBuf {
@@ -164,11 +162,7 @@ impl FileWatch {
     }
 
     async fn ask(&self, look: &ScanRequest) -> std::io::Result<ScanResponse> {
-        let (mut stream, mut answer) = (UnixStream::connect(&self.socket).await?, Vec::new());
-        stream.write_all(&serde_json::to_vec(look)?).await?;
-        stream.shutdown().await?;
-        stream.take(MESSAGE_BYTES_MAX).read_to_end(&mut answer).await?;
-        Ok(serde_json::from_slice(&answer)?)
+        ricci_sockets::ask(&self.socket, look).await
     }
 
     async fn look(self, service: ServiceName, occasion: ScanTrigger) {

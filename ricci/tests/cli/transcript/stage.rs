@@ -365,6 +365,7 @@ fn told(ask: &SocketRequest) -> Option<String> {
             Some(format!("{} {node}", serde_json::to_string(operation).unwrap().trim_matches('"')))
         }
         SocketRequest::Leave => Some("leave".to_owned()),
+        SocketRequest::StopCluster { .. } => Some("stop-cluster".to_owned()),
         SocketRequest::SetAttribute { change } => Some(format!("set {}", change.name)),
         SocketRequest::Status
         | SocketRequest::Attributes
@@ -440,7 +441,9 @@ fn part(status: ClusterStatus, in_force: Arc<Mutex<PathBuf>>) -> Part {
             SocketRequest::CheckConf { .. } => Reply::Findings { findings: Vec::new() },
             SocketRequest::VerifyOff { .. } | SocketRequest::Try | SocketRequest::TestFiles { .. } => Reply::Done,
             SocketRequest::Attributes => Reply::Attributes { attributes: Box::default() },
-            SocketRequest::Leave | SocketRequest::SetAttribute { .. } => Reply::Done,
+            SocketRequest::Leave | SocketRequest::StopCluster { .. } | SocketRequest::SetAttribute { .. } => {
+                Reply::Done
+            }
         })
     })
 }

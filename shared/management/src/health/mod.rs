@@ -17,6 +17,7 @@ mod folders;
 mod latent;
 mod nodes;
 mod planned_work;
+pub mod power_off;
 mod prerequisites;
 mod problem;
 mod questions;

@@ -561,3 +561,38 @@ fn advice_for_lost_data_names_the_commands_that_fit() {
         assert!(advice.starts_with(start) && advice.contains("--restoredatabase") == can_restore, "{advice}");
     }
 }
+
+#[test]
+fn power_off_is_refused_while_a_node_could_not_leave_or_could_not_be_shut_down() {
+    let daemon = json!({ "installed": true, "running": true, "enabled_at_boot": true });
+    let report = json!({ "hostname": "node", "boot_id": "a", "ricci_version": "0.6.0", "uptime_s": 1,
+                         "corosync": daemon, "rgmanager": daemon, "has_corosync_key": true });
+    let report: crate::wire::api::NodeReport = serde_json::from_value(report).unwrap();
+    let names = ["node1", "node2", "node3"].map(NodeName::from);
+    let review = |pointer: &str, fields: Value, responding: usize| {
+        let status = status(|status| set(status.pointer_mut(pointer).unwrap(), &fields));
+        let nodes = Vec::from_iter(names.iter().enumerate().map(|(at, it)| (it, (at < responding).then_some(&report))));
+        match power_off::review(Some(&status), &nodes) {
+            Ok(warnings) => String::from_iter(warnings.iter().map(|warning| warning.text())),
+            Err(why) => why.text().replace("Cannot power off the cluster", "refused"),
+        }
+    };
+    assert_eq!(review("", json!({ "protocol": 12 }), 3), "");
+    for (pointer, fields, responding, expected) in [
+        ("", json!({ "protocol": 11 }), 3, "refused: a member runs an older release"),
+        ("", json!({}), 0, "refused: no node responds"),
+        ("", json!({}), 2, "refused: node3 is online, but its ricci does not respond"),
+        ("/nodes/2", json!({ "online": false, "member": "absent" }), 2, "node3 does not respond."),
+        ("/services/1", json!({ "frozen": true }), 3, "refused: mail is frozen"),
+        ("/services/2", json!({ "state": "failed" }), 3, "refused: web did not stop on node1"),
+        (
+            "/services/0",
+            json!({ "state": "disabled", "unstopped_on": "node2" }),
+            3,
+            "refused: db did not stop on node2",
+        ),
+    ] {
+        let said = review(pointer, fields, responding);
+        assert!(said.starts_with(expected), "{said}");
+    }
+}

@@ -2,6 +2,7 @@
 
 pub mod api;
 pub mod bundle;
+pub mod clean_leave;
 pub mod logs;
 pub mod managers;
 pub mod packages;

@@ -233,7 +233,7 @@ impl Procedure for DestroyCluster {
 
 async fn leave(ctx: &Context<'_>) -> Result<Text> {
     let (node, deadline) = (ctx.node()?, ctx.cluster.deadline(LEAVE_WAIT));
-    ctx.call(calls::STOP_CLUSTER, &StopCluster { disable: true }).await?;
+    ctx.call(calls::STOP_CLUSTER, &StopCluster { disable: true, all_nodes: false }).await?;
     while !deadline.has_passed(ctx.cluster) {
         let report = ctx.call(calls::NODE, &()).await?;
         let stop = report.operation.filter(|operation| operation.kind == HostOperationKind::Stop);

@@ -44,6 +44,7 @@ mod placement;
 mod platforms;
 mod policy;
 mod postgresql;
+mod power_off;
 mod probe_port;
 mod probes;
 mod promotable;

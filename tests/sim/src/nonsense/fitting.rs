@@ -166,6 +166,9 @@ impl MessageAdapter<'_> {
                 one(from, Message::Attribute { incarnation: self.incarnation_of(from), id, change })
             }
             Message::Leaving { .. } => one(from, Message::Leaving { incarnation: self.incarnation_of(from) }),
+            Message::StopCluster { at, powers_off, .. } => {
+                one(from, Message::StopCluster { at, incarnation: self.incarnation_of(from), powers_off })
+            }
             Message::Restarting { at, .. } => {
                 one(from, Message::Restarting { at, incarnation: self.incarnation_of(from) })
             }

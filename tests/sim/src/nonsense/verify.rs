@@ -135,6 +135,9 @@ fn check_accounted(before: &ReplicatedState, node: NodeId, from: NodeId, message
         }
         // The node has reconnected and reports its services.
         Message::Hello(hello) => from == node && hello.state.is_none(),
+        Message::Decide(decide) if decide.decision == (Decision::LeftCleanly { node }) => {
+            before.lost.get(&node).is_some_and(|lost| lost.boot.is_none() && !lost.victim)
+        }
         Message::Decide(decide) => matches!(decide.decision, Decision::Assume { node: assumed, .. } if assumed == node),
         Message::Request { request, .. } => matches!(request.command, Command::AcknowledgeFence { .. }),
         _ => false,

@@ -88,6 +88,7 @@ impl Sim {
                 let delay = self.rng.between(self.params.fence_ms);
                 self.later(delay, Task::GuestAnswer { by: id, pid, victim });
             }
+            Action::QueryLeave { node, query } => self.query_leave(id, pid, node, query),
             Action::StoreConf { conf } => {
                 let stored = !self.full_disks.contains(&id) && !self.suffers("failed-saves");
                 let task =
@@ -251,6 +252,7 @@ impl Sim {
             ExitReason::Left => {
                 if let Some(node) = self.nodes.get_mut(&id) {
                     node.starts = false;
+                    node.has_left = node.daemon.as_ref().is_some_and(|daemon| daemon.engine.has_left_cleanly());
                 }
             }
             ExitReason::Restart => {

@@ -1,5 +1,6 @@
 //! The simulated surroundings of the engines: corosync, the daemon's loop, agents, watchdogs and administrators.
 
+mod cluster_stop;
 pub mod cpg;
 mod driver;
 pub(crate) mod operator;

@@ -5,6 +5,7 @@ pub mod import;
 pub mod lifecycle;
 mod managers;
 mod network_work;
+pub mod power_off;
 pub mod setup;
 pub mod tags;
 pub mod take_over;

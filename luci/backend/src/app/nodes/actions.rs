@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use calls::RicciError;
 use calls::claims::{Claim, Lease, LeaseAction, LeaseRequest};
 use management::wire::api::{StartCluster, StopCluster};
 use model::ids::{NodeName, Time};
@@ -20,7 +21,7 @@ use crate::repo::clusters::Cluster;
 use crate::repo::nodes::{NewNode, Node};
 
 /// How long a page waits until the node accepts an action; the node's state updates live.
-const ORDER_WAIT: Duration = Duration::from_secs(4);
+pub(in crate::app) const ORDER_WAIT: Duration = Duration::from_secs(4);
 
 /// An action on one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,6 +77,18 @@ fn refuse_beside_task(node: &NodeName, leases: &[Lease]) -> Result<(), AppError>
     ))
 }
 
+/// Waits until the node accepts an action.
+pub(in crate::app) async fn accepted_in_time(
+    name: &str,
+    call: impl Future<Output = Result<(), RicciError>>,
+) -> Result<(), AppError> {
+    match tokio::time::timeout(ORDER_WAIT, call).await {
+        Ok(result) => Ok(result?),
+        Err(_) => Err(AppError::Unreachable(sentence!("{name} did not respond within {seconds} s; check the node's status to see whether the request was carried \
+                out", name, seconds = ORDER_WAIT.as_secs()).into())),
+    }
+}
+
 impl App {
     /// The node of this cluster with this name.
     pub async fn node(&self, cluster: &Cluster, name: &str) -> Result<Node, AppError> {
@@ -84,6 +97,14 @@ impl App {
             .into_iter()
             .find(|node| node.name.as_str() == name)
             .ok_or_else(|| AppError::NoSuch { what: "node", name: name.to_owned() })
+    }
+
+    /// Fails if a running task relies on this node staying up.
+    pub(in crate::app) async fn check_no_task_needs(&self, node: &Node) -> Result<(), AppError> {
+        let ricci = self.clients.paired(node)?;
+        // A node that does not answer, or has an older ricci, knows of no task.
+        let leases = tokio::time::timeout(ORDER_WAIT, ricci.call(calls::CLAIM, &held_leases(&node.name))).await;
+        refuse_beside_task(&node.name, &leases.ok().and_then(Result::ok).unwrap_or_default())
     }
 
     /// Sends an action to a node; the result appears in the node's state.
@@ -97,24 +118,19 @@ impl App {
         let node = self.node(cluster, name).await?;
         let ricci = self.clients.paired(&node)?;
         if order != NodeOrder::Join {
-            // A node that does not answer, or has an older ricci, knows of no task.
-            let leases = tokio::time::timeout(ORDER_WAIT, ricci.call(calls::CLAIM, &held_leases(&node.name))).await;
-            refuse_beside_task(&node.name, &leases.ok().and_then(Result::ok).unwrap_or_default())?;
+            self.check_no_task_needs(&node).await?;
         }
         self.audit(who, Some(&cluster.name), order.word(), name, "", "requested").await?;
         let work = async {
             match order {
                 NodeOrder::Join => ricci.call(calls::START_CLUSTER, &StartCluster { enable: true }).await,
-                NodeOrder::Leave => ricci.call(calls::STOP_CLUSTER, &StopCluster { disable: true }).await,
+                NodeOrder::Leave => {
+                    ricci.call(calls::STOP_CLUSTER, &StopCluster { disable: true, all_nodes: false }).await
+                }
                 NodeOrder::Reboot => ricci.call(calls::REBOOT, &()).await,
             }
         };
-        let result = match tokio::time::timeout(ORDER_WAIT, work).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(AppError::from(error)),
-            Err(_) => Err(AppError::Unreachable(sentence!("{name} did not respond within {seconds} s; check the node's status to see whether the request was carried \
-                    out", name, seconds = ORDER_WAIT.as_secs()).into())),
-        };
+        let result = accepted_in_time(name, work).await;
         self.watchers.nudge(cluster.id);
         if let Err(error) = &result {
             self.audit(

@@ -1,6 +1,7 @@
 //! The host operations of `ccs`: compare the configuration, start and stop the cluster, list fence
 //! agents. A failure on one host does not stop the others.
 
+mod power_off;
 mod sync;
 
 use std::time::{Duration, Instant};
@@ -126,7 +127,7 @@ impl<'a> Hosts<'a> {
         kind: HostOperationKind,
         keep_boot: bool,
     ) -> Result<(), CcsError> {
-        begin(remote, kind, keep_boot)?;
+        begin(remote, kind, keep_boot, false)?;
         wait_for_end(remote, kind)
     }
 
@@ -141,7 +142,7 @@ impl<'a> Hosts<'a> {
         let mut under_way = Vec::new();
         let mut faults = Vec::new();
         for host in self.nodes(text, Some(near)) {
-            let begun = self.open(&host).and_then(|remote| begin(&remote, kind, keep_boot).map(|()| remote));
+            let begun = self.open(&host).and_then(|remote| begin(&remote, kind, keep_boot, true).map(|()| remote));
             match begun {
                 Ok(remote) => under_way.push(remote),
                 Err(fault) => faults.push(fault.text),
@@ -214,12 +215,12 @@ fn each(hosts: &[String], act: impl Fn(&String) -> Result<(), CcsError>) -> Resu
     if faults.is_empty() { Ok(()) } else { Err(CcsError::new(faults.join("\n"))) }
 }
 
-fn begin(remote: &NodeConnection, kind: HostOperationKind, keep_boot: bool) -> Result<(), CcsError> {
+fn begin(remote: &NodeConnection, kind: HostOperationKind, keep_boot: bool, all_nodes: bool) -> Result<(), CcsError> {
     let change_boot = !keep_boot;
     match kind {
         HostOperationKind::Start => remote.fetch(calls::START_CLUSTER, &StartCluster { enable: change_boot })?,
         HostOperationKind::Stop | HostOperationKind::Reboot => {
-            remote.fetch(calls::STOP_CLUSTER, &StopCluster { disable: change_boot })?
+            remote.fetch(calls::STOP_CLUSTER, &StopCluster { disable: change_boot, all_nodes })?
         }
     }
     Ok(())

@@ -105,6 +105,12 @@ impl Driver {
             Question::VerifyOff { agent, arguments, reply } => self.verify_off(&agent, &arguments, reply),
             Question::Attributes { reply } => drop(reply.send(self.attributes_for_agents())),
             Question::SetAttribute { change, reply } => self.set_attribute(change, reply),
+            Question::StopCluster { powers_off, reply } => {
+                tracing::info!("leaving the cluster: all nodes are stopping");
+                self.happen(Event::ClusterStopRequested { powers_off });
+                self.leave();
+                let _ = reply.send(());
+            }
             Question::Leave { reply } => {
                 tracing::info!("leaving the cluster: stop requested");
                 self.shutdown.waiters.push(reply);

@@ -5,6 +5,7 @@
 //! runs in a task that reports back.
 
 mod agents;
+mod clean_leaves;
 mod clients;
 mod conf;
 mod connection;
@@ -153,6 +154,12 @@ enum BackgroundResult {
     Evidence(evidence::EvidenceEvent),
     /// The runs of a service need no longer wait for its files. With the reason if it must not start.
     FilesReady(ServiceName, Option<model::sentence::Sentence>),
+    /// Whether a missing node has confirmed a clean leave.
+    LeaveQueried {
+        node: NodeId,
+        query: u64,
+        has_left: bool,
+    },
     /// The answer of a hypervisor.
     Hypervisor(Box<Event>),
     /// corosync runs with other timeouts.
@@ -396,6 +403,7 @@ impl Driver {
             let woken = self.wait(&mut reports).await;
             self.take(woken, &mut reports);
         };
+        self.record_clean_leave(node, &reason);
         let is_of_rm = self.conf.model.as_ref().is_some_and(|conf| conf.rm.watchdog.is_some());
         if !self.shutdown.starving && (leaves_nothing_running(&reason) || !is_of_rm) {
             self.watchdog.disarm();
@@ -518,6 +526,9 @@ impl Driver {
             }
             LoopEvent::EvidenceDue => self.collect_evidence(),
             LoopEvent::Beside(BackgroundResult::Found(finding)) => self.happen(Event::MethodFinding { finding }),
+            LoopEvent::Beside(BackgroundResult::LeaveQueried { node, query, has_left }) => {
+                self.happen(Event::LeaveQueried { node, query, has_left })
+            }
             LoopEvent::Beside(BackgroundResult::Hypervisor(event)) => self.happen(*event),
             LoopEvent::Beside(BackgroundResult::CorosyncTimes(times)) => self.reported.times_seen = times,
             LoopEvent::Beside(BackgroundResult::RetryReload { asks, qdevice_outdated }) => {
@@ -588,6 +599,7 @@ impl Driver {
             Action::AbortRun { id } => self.abort_run(id),
             Action::RunFence { id, victim, method } => self.run_fence(id, &victim, method),
             Action::QueryGuest { victim, devices } => self.query_guest(victim, devices),
+            Action::QueryLeave { node, query } => self.query_leave(node, query),
             Action::FeedWatchdog { until } => self.lease_watchdog(until),
             Action::Reboot { services, reason } => {
                 // If the reboot fails, the watchdog resets the node.

@@ -152,6 +152,8 @@ pub mod path {
     pub const CLUSTER_START: &str = "/v1/cluster/start";
     /// POST `StopCluster`: stop rgmanager (services move away) and corosync on this node → 202.
     pub const CLUSTER_STOP: &str = "/v1/cluster/stop";
+    /// POST → 202: stop the cluster on all members, then power this node off. Send it to every node.
+    pub const CLUSTER_POWER_OFF: &str = "/v1/cluster/power-off";
     /// POST → 202: reboot this node.
     pub const REBOOT: &str = "/v1/reboot";
     /// GET → `NodePackages`. POST `UpdatePackages` → 202: update all packages, if this node allows it.
@@ -504,6 +506,9 @@ pub struct StopCluster {
     /// Also no longer start at boot.
     #[serde(default)]
     pub disable: bool,
+    /// The other nodes stop too. All members then leave together, so that no service moves.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all_nodes: bool,
 }
 
 /// The timeouts that corosync on a node runs with.
