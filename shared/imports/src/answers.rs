@@ -17,6 +17,8 @@ pub(crate) const SBD_DISKS: &str = "sbd-disks";
 pub(crate) const PING_HOSTS: &str = "ping-hosts";
 /// The prefix of the answers that give the address of a host name.
 pub(crate) const ADDRESS_OF: &str = "address-of-";
+/// The key of the answer that gives all suitable services `require_fencing="0"`. With `-SERVICE`, it concerns one.
+pub(crate) const WITHOUT_FENCING: &str = "without-fencing";
 
 /// Answers by the key of their control: `yes` or `no` for a switch, otherwise a text. An empty one keeps the default.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,7 +27,14 @@ pub struct Answers(pub BTreeMap<String, String>);
 impl Answers {
     /// Whether a word on the command line is the key of an answer, not the name of a node.
     pub fn is_key(word: &str) -> bool {
-        [WATCHDOG, QUORUM_DEVICE, SBD_DISKS, PING_HOSTS].contains(&word) || word.starts_with(ADDRESS_OF)
+        [WATCHDOG, QUORUM_DEVICE, SBD_DISKS, PING_HOSTS].contains(&word)
+            || word.starts_with(ADDRESS_OF)
+            || Self::is_about_fencing(word)
+    }
+
+    /// Whether the key is `without-fencing`, for all services or for one.
+    pub fn is_about_fencing(key: &str) -> bool {
+        key.strip_prefix(WITHOUT_FENCING).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
     }
 
     /// The answer without the blanks and quotes around it.

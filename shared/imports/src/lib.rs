@@ -15,6 +15,7 @@ mod safety;
 mod source;
 mod specs;
 pub mod take_over;
+mod without_fencing;
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -24,6 +25,7 @@ pub use report::Report;
 use report::SourceLocation;
 pub use result::{Import, ImportedGroup};
 pub use source::{BYTES_MAX, decode};
+pub use without_fencing::could_do_without_fencing;
 
 /// A file that an import reads or makes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]

@@ -200,6 +200,13 @@ impl Report {
         self.questions.push(Question { rule, place, text: text.into(), default: default.into(), controls: Vec::new() });
     }
 
+    /// Changes what applies without an answer to a question, after the answer to another one.
+    pub(crate) fn set_default(&mut self, rule: &str, default: impl Into<Text>) {
+        if let Some(question) = self.questions.iter_mut().find(|question| question.rule == rule) {
+            question.default = default.into();
+        }
+    }
+
     pub(crate) fn sort(&mut self) {
         self.lines.sort_by_key(|line| line.place);
         self.mistakes.sort_by_key(|mistake| mistake.place);

@@ -42,7 +42,7 @@ impl Answers {
     /// Gives each question its controls, and returns the edits for the answers about the cluster.
     pub(super) fn settle(&self, nodes: &[NodeName], report: &mut Report) -> Vec<Edit> {
         let mut offered: BTreeSet<String> = BTreeSet::new();
-        for question in &mut report.questions {
+        for question in report.questions.iter_mut().filter(|question| question.controls.is_empty()) {
             question.controls = controls(question, nodes);
             // An answer applies to all groups, so its control appears once.
             question.controls.retain(|control| offered.insert(control.key.clone()));

@@ -6,6 +6,9 @@ use super::ping;
 use super::settings::{Settings, find, place, program, seconds};
 use crate::File;
 use crate::report::{Report, short};
+use crate::specs::changes;
+use model::conf::Edit;
+use model::conf::services::without_fencing::START_ALONE_AFTER;
 use model::sentence;
 
 /// Heartbeat's helper programs and their replacements.
@@ -35,6 +38,14 @@ fn ask_about_lone_start(settings: &Settings, entries: &[Entry], report: &mut Rep
     );
     let default = "no, it waits for the other node; with working fencing, set wait_for_all=\"0\" in <cman>";
     report.ask(place, "lone-start", text, default);
+}
+
+/// Services without fencing start on a node that boots alone after `initdead`, as they did.
+pub(super) fn start_alone(settings: &Settings, report: &mut Report) -> Edit {
+    let wait_s = settings.initdead_ms.div_ceil(1000).max(1);
+    let time = seconds(wait_s.saturating_mul(1000));
+    report.set_default("lone-start", sentence!("only the services without fencing, after {time}", time));
+    Edit::SetRm { attributes: changes([(START_ALONE_AFTER, wait_s.to_string().as_str())]) }
 }
 
 fn ask_about_programs(entries: &[Entry], report: &mut Report) {

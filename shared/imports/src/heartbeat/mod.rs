@@ -32,7 +32,7 @@ pub use crate::Answers;
 pub use groups::{GROUPS_MAX, RESOURCES_MAX};
 
 use crate::report::SourceLocation;
-use crate::{File, Import, Report, result, source};
+use crate::{File, Import, Report, result, source, without_fencing};
 use groups::Cluster;
 use ha_cf::Entry;
 use haresources::Group;
@@ -128,6 +128,11 @@ pub fn import_with(folder: &Folder, answers: &Answers) -> Import {
     let cluster = Cluster { nodes: &nodes, renamed: &folder.renamed, has_failback, ground };
     let (services, groups) = groups::edits(&groups, cluster, answers, &mut report);
     edits.extend(services);
+    let choice = without_fencing::offer(&nodes, &edits, answers, File::HaCf.whole(), &mut report);
+    if choice.conf.is_some_and(|conf| conf.start_alone_ms().is_some()) {
+        edits.push(decisions::start_alone(&settings, &mut report));
+    }
+    edits.extend(choice.edits);
     edits.extend(answers.settle(&nodes, &mut report));
     let document = build(cluster_name(&entries), &nodes, &edits, &mut report);
     report.sort();

@@ -8,8 +8,10 @@ mod groups;
 mod services;
 mod syntax;
 mod targets;
+mod times;
 mod tracking;
 
+use model::conf::types::Conf;
 use model::ids::NodeName;
 use model::sentence;
 
@@ -19,7 +21,7 @@ pub use services::SERVICES_MAX;
 use crate::ledger::Ledger;
 use crate::report::Outcome;
 use crate::safety::Fencing;
-use crate::{Answers, File, Import, result};
+use crate::{Answers, File, Import, result, without_fencing};
 use syntax::Statement;
 
 const CLUSTER_NAME: &str = "keepalived";
@@ -28,6 +30,7 @@ const CLUSTER_NAME: &str = "keepalived";
 pub fn import(files: &[NodeFiles], answers: &Answers) -> Import {
     let (mut ledger, mut all_groups) = (Ledger::default(), Vec::new());
     let whole = File::Keepalived.whole();
+    let mut intervals_ms = Vec::new();
     for own in files {
         let (node, errors) = (&own.node, ledger.report.mistakes.len());
         let file = syntax::parse(own, &mut ledger);
@@ -36,6 +39,7 @@ pub fn import(files: &[NodeFiles], answers: &Answers) -> Import {
             let text = sentence!("the file of {node} has no vrrp_instance", node);
             ledger.report.error(whole, "groups-missing", text, "copy /etc/keepalived/keepalived.conf from the node");
         }
+        intervals_ms.extend(times::intervals_ms(&file));
         balancer::read(&file, &mut groups, &mut ledger);
         file.iter()
             .filter(|statement| statement.word(0) == "global_defs")
@@ -50,6 +54,10 @@ pub fn import(files: &[NodeFiles], answers: &Answers) -> Import {
     edits.extend(services);
     // The report is not sorted by line, which would mix the files.
     let mut report = ledger.close();
+    let choice = without_fencing::offer(&nodes, &edits, answers, whole, &mut report);
+    edits.extend(choice.edits);
+    let unfenced = choice.conf.filter(Conf::is_set_up_without_fencing);
+    edits.extend(unfenced.zip(intervals_ms.into_iter().min()).map(|(conf, ms)| times::token(&conf, ms)));
     answers.report_unused(whole, &mut report);
     let document = result::build(CLUSTER_NAME, &nodes, &edits, &mut report);
     Import { report, document, edits, nodes, groups }

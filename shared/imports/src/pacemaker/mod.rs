@@ -34,7 +34,7 @@ pub use xml::without_status;
 use crate::ledger::Ledger;
 use crate::report::short;
 use crate::specs::label;
-use crate::{Answers, File, Import, ImportedGroup, Report, result, source};
+use crate::{Answers, File, Import, ImportedGroup, Report, result, source, without_fencing};
 use agents::PrimitiveMapping;
 use cib::{Cib, Node};
 use connectivity::Connectivity;
@@ -119,6 +119,7 @@ pub fn import(input: &Input) -> Import {
     };
     edits.extend(services);
     let mut report = ledger.close();
+    edits.extend(without_fencing::offer(&nodes, &edits, &input.answers, File::Cib.whole(), &mut report).edits);
     input.answers.report_unused(File::Cib.whole(), &mut report);
     let names = [corosync.value("totem.cluster_name"), cib.property("cluster-name")];
     let name = names.into_iter().find(|name| !name.is_empty()).unwrap_or(CLUSTER_NAME);

@@ -2,6 +2,7 @@
 
 mod keepalived;
 mod pacemaker;
+mod without_fencing;
 
 use imports::report::{LineOutcome, Outcome};
 use imports::{Answers, Import};

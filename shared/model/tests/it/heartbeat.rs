@@ -42,7 +42,9 @@ fn mistakes(import: &Import) -> Vec<String> {
 }
 
 fn questions(import: &Import) -> Vec<String> {
-    import.report.questions.iter().map(|question| format!("{} {}", question.place, question.rule)).collect()
+    // That offer has its tests in the crate `imports`.
+    let questions = import.report.questions.iter().filter(|question| question.rule != "without-fencing");
+    questions.map(|question| format!("{} {}", question.place, question.rule)).collect()
 }
 
 /// `service:web home-a: ip:10.0.0.1 > systemd:nginx`, in the order in which the resources start.

@@ -63,9 +63,17 @@ impl Nodes<'_> {
         self.all.iter().zip(facts.await).map(|(node, facts)| Ok((node.clone(), facts?))).collect()
     }
 
-    /// The nodes that no other node could fence now.
+    /// The nodes that no other node could fence now. A cluster in which no service waits for fencing needs no methods.
     pub(crate) async fn fencing_problems(&self, conf: &Conf) -> Vec<Text> {
-        self.query_devices(conf).await.0
+        if !conf.needs_fencing() && !conf.has_fence_methods() {
+            return Vec::new();
+        }
+        let mut problems = self.query_devices(conf).await.0;
+        if !problems.is_empty() && imports::could_do_without_fencing(conf) {
+            problems
+                .push("no service has shared data, so you can also import the files with without-fencing=yes".into());
+        }
+        problems
     }
 
     /// Those problems, and the time of the slowest query.

@@ -168,6 +168,26 @@ fn record_of_a_take_over_counts_only_while_it_is_halfway() {
 }
 
 #[test]
+fn take_over_needs_fence_methods_only_if_a_service_waits_for_them() {
+    let fake = Fake::new(beside_keepalived());
+    let check = |services: &str| {
+        let nodes = "<clusternode name='n1' nodeid='1'/><clusternode name='n2' nodeid='2'/>";
+        let text = format!(
+            "<cluster name='alpha' config_version='1'><cman two_node='1' expected_votes='1'/>\
+             <clusternodes>{nodes}</clusternodes><rm>{services}</rm></cluster>"
+        );
+        let plan = keepalived::TakeOverKeepalived { nodes: names(2), text };
+        fake.block_on(plan.check_fencing(&fake)).expect("not killed").map_err(|failure| failure.to_string())
+    };
+    assert!(check(WEB).unwrap_err().contains("without-fencing=yes"));
+    let chosen = WEB.replace("name='web'", "name='web' require_fencing='0'");
+    assert_eq!(check(&chosen), Ok(()));
+    let disk = "<service name='db'><fs name='db' device='/dev/sdb' mountpoint='/srv' fstype='ext4'/></service>";
+    let refusal = check(&(chosen + disk)).unwrap_err();
+    assert!(refusal.contains("n1 has no fence method") && !refusal.contains("without-fencing"), "{refusal}");
+}
+
+#[test]
 fn canceled_take_over_lets_keepalived_continue() {
     let fake = Fake::new(beside_keepalived());
     let job = Job::new(&fake, "a", keepalived::TakeOverKeepalived { nodes: names(3), text: conf(3, WEB) });

@@ -26,6 +26,14 @@ const DIRECTORS_MAX: usize = 20;
 /// Maximum number of files and folders in a copy of `/etc/keepalived`.
 const ENTRIES_MAX: usize = 500;
 
+/// The questions that a command takes answers to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::ccs) enum Controls {
+    All,
+    /// The other questions of a Heartbeat import are answered only in luci.
+    OfFencing,
+}
+
 /// Imports the files that the arguments name. The first argument is separate because it always exists.
 type Importer = fn(&str, &[String]) -> Result<Import, CcsError>;
 
@@ -55,9 +63,10 @@ pub(in crate::ccs) fn run(command: &str, format: Importer, options: &Options) ->
         return Err(CcsError::new(format!("{} already exists; specify a new file", file.display())));
     }
     let import = format(first, rest)?;
-    // The questions of a Heartbeat import are answered only in luci.
-    let answers = (command != "import-heartbeat").then(|| split_answers(options.words.iter()).0);
-    let (report, errors) = checked_report(&import.report, answers);
+    let (report, errors) = match command {
+        "import-heartbeat" => checked_report(&import.report, &split_heartbeat_answers(rest).0, Controls::OfFencing),
+        _ => checked_report(&import.report, &split_answers(options.words.iter()).0, Controls::All),
+    };
     if errors > 0 && !options.ignore {
         print(&report);
         let them = if errors == 1 { "1 error".to_owned() } else { format!("{errors} errors") };
@@ -76,12 +85,18 @@ pub(in crate::ccs) fn run(command: &str, format: Importer, options: &Options) ->
 }
 
 /// The text of a report, and the number of its errors.
-pub(in crate::ccs) fn checked_report(report: &Report, answers: Option<Answers>) -> (String, usize) {
-    (render(report, answers), report.mistakes.iter().filter(|mistake| mistake.severity == Severity::Error).count())
+pub(in crate::ccs) fn checked_report(report: &Report, answers: &Answers, controls: Controls) -> (String, usize) {
+    let errors = report.mistakes.iter().filter(|mistake| mistake.severity == Severity::Error);
+    (render(report, answers, controls), errors.count())
 }
 
-fn from_heartbeat(directory: &str, renamed: &[String]) -> Result<Import, CcsError> {
-    Ok(heartbeat::import(&read_folder(Path::new(directory), read_names(renamed)?)?))
+fn from_heartbeat(directory: &str, words: &[String]) -> Result<Import, CcsError> {
+    let (answers, renamed) = split_heartbeat_answers(words);
+    Ok(heartbeat::import_with(&read_folder(Path::new(directory), read_names(&renamed)?)?, &answers))
+}
+
+fn split_heartbeat_answers(words: &[String]) -> (Answers, Vec<String>) {
+    split_by(words.iter(), Answers::is_about_fencing)
 }
 
 fn from_pacemaker(cib: &str, rest: &[String]) -> Result<Import, CcsError> {
@@ -146,9 +161,13 @@ fn read_keepalived(node: NodeName, path: &str) -> Result<NodeFiles, CcsError> {
 
 /// Separates `KEY=ANSWER` from the other words.
 pub(in crate::ccs) fn split_answers<'w>(words: impl Iterator<Item = &'w String>) -> (Answers, Vec<String>) {
+    split_by(words, Answers::is_key)
+}
+
+fn split_by<'w>(words: impl Iterator<Item = &'w String>, is_key: fn(&str) -> bool) -> (Answers, Vec<String>) {
     let (mut answers, mut others) = (Answers::default(), Vec::new());
     for word in words {
-        match word.split_once('=').filter(|(key, _)| Answers::is_key(key)) {
+        match word.split_once('=').filter(|(key, _)| is_key(key)) {
             Some((key, answer)) => answers.0.extend([(key.to_owned(), answer.to_owned())]),
             None => others.push(word.clone()),
         }
@@ -243,9 +262,9 @@ fn names_in(directory: &Path) -> Vec<String> {
     entries.filter_map(|entry| entry.file_name().into_string().ok()).collect()
 }
 
-/// With `answers`, it also says how to answer the questions, and ends with the totals.
-fn render(report: &Report, answers: Option<Answers>) -> String {
-    let (in_full, answers) = (answers.is_some(), answers.unwrap_or_default());
+/// It also says how to answer the questions. With all controls, it ends with the totals.
+fn render(report: &Report, answers: &Answers, controls: Controls) -> String {
+    let in_full = controls == Controls::All;
     let mut text = String::new();
     for line in &report.lines {
         text.push_str(&format!("{}: {}: {}\n    {}\n", line.place, line.outcome.name(), line.text, line.reason));
@@ -272,7 +291,7 @@ fn render(report: &Report, answers: Option<Answers>) -> String {
         if question.controls.iter().all(|control| answers.text(&control.key).is_none()) {
             text.push_str(&format!("    default: {}\n", question.default));
         }
-        for control in question.controls.iter().filter(|_| in_full) {
+        for control in question.controls.iter().filter(|control| in_full || Answers::is_about_fencing(&control.key)) {
             let example = format!("add {}={}", control.key, if control.is_switch { "yes" } else { "ADDRESS" });
             text.push_str(&format!("    {}: {}\n", control.label, answers.text(&control.key).unwrap_or(&example)));
         }

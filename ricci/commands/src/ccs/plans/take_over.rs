@@ -10,7 +10,7 @@ use procedures::take_over::pacemaker::{self, ConfSource, TakeOver, preview_diges
 
 use crate::ccs::command_line::options::Options;
 use crate::ccs::conf::declared::read;
-use crate::ccs::conf::import::{checked_report, split_answers};
+use crate::ccs::conf::import::{Controls, checked_report, split_answers};
 use crate::ccs::connection::cluster::Nodes;
 use crate::ccs::connection::home::StateFolder;
 use crate::ccs::connection::remote::{NodeConnection, block_on};
@@ -69,7 +69,7 @@ fn translate(host: &NodeConnection, words: &[String]) -> Result<(String, ConfSou
         return Err(CcsError::usage(format!("unexpected argument '{word}'; running nodes cannot be renamed")));
     }
     let imported = pacemaker::translate(host.fetch(calls::PACEMAKER_FILES, &())?, answers.clone());
-    let (report, errors) = checked_report(&imported.report, Some(answers.clone()));
+    let (report, errors) = checked_report(&imported.report, &answers, Controls::All);
     print(&format!("{report}\n"));
     let document = imported.document.filter(|_| errors == 0);
     let document = document.ok_or_else(|| CcsError::new("nothing was changed: the import has errors"))?;

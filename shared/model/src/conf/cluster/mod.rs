@@ -8,3 +8,4 @@ pub mod logging;
 pub mod network_work;
 pub mod qdevice;
 pub mod watchdog;
+pub mod without_fencing;

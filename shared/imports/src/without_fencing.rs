@@ -1,0 +1,150 @@
+//! Offers `require_fencing="0"` for each imported service that qualifies, and applies the answers. Independent of the
+//! format. Without an answer, nothing changes.
+
+use std::collections::BTreeMap;
+
+use model::conf::edit::apply_all;
+use model::conf::services::without_fencing::REQUIRE_FENCING;
+use model::conf::types::Conf;
+use model::conf::{Edit, new_document, view};
+use model::ids::{NodeName, ServiceName};
+use model::sentence;
+use model::sentence::Sentence;
+
+use crate::answers::WITHOUT_FENCING;
+use crate::report::{Control, Question, SourceLocation, short};
+use crate::specs::changes;
+use crate::{Answers, Report};
+
+/// The services that an import has given `require_fencing="0"`.
+#[derive(Debug, Default)]
+pub(crate) struct Choice {
+    pub(crate) edits: Vec<Edit>,
+    /// The configuration with these edits; `None` if there are none.
+    pub(crate) conf: Option<Conf>,
+}
+
+fn key_of(service: &ServiceName) -> String {
+    format!("{WITHOUT_FENCING}-{}", service.bare())
+}
+
+/// Sets `skips_fencing` for as many of the wanted services as possible. Returns why the others need fencing.
+fn skip_fencing(conf: &mut Conf, is_wanted: impl Fn(&ServiceName) -> bool) -> BTreeMap<ServiceName, Sentence> {
+    for service in &mut conf.services {
+        service.skips_fencing = !service.copies && is_wanted(&service.name);
+    }
+    let mut refused = BTreeMap::new();
+    // A service that needs fencing takes those with it that are tied to it. Each round removes at least one.
+    loop {
+        let reasons = conf
+            .services_without_fencing()
+            .filter_map(|service| Some((service.name.clone(), conf.why_fencing_is_required(service)?)));
+        let reasons = Vec::from_iter(reasons);
+        if reasons.is_empty() {
+            return refused;
+        }
+        refused.extend(reasons);
+        for service in &mut conf.services {
+            service.skips_fencing &= !refused.contains_key(&service.name);
+        }
+    }
+}
+
+/// Whether the answer `without-fencing=yes` would let the cluster do without fence methods.
+pub fn could_do_without_fencing(conf: &Conf) -> bool {
+    let mut conf = conf.clone();
+    skip_fencing(&mut conf, |_| true);
+    !conf.needs_fencing() && !conf.has_fence_methods()
+}
+
+fn read(nodes: &[NodeName], edits: &[Edit]) -> Option<Conf> {
+    let mut document = new_document("import", nodes).ok()?;
+    apply_all(&mut document, edits).ok()?;
+    view::read(&document).0
+}
+
+/// Asks if a node has no fence method. `edits`: the rest of the import.
+pub(crate) fn offer(
+    nodes: &[NodeName],
+    edits: &[Edit],
+    answers: &Answers,
+    place: SourceLocation,
+    report: &mut Report,
+) -> Choice {
+    let is_answered = answers.0.keys().any(|key| Answers::is_about_fencing(key) && answers.text(key).is_some());
+    let fenced = edits.iter().filter(|edit| matches!(edit, Edit::SetFenceMethods { .. })).count();
+    if nodes.len() < 2 || (fenced >= nodes.len() && !is_answered) {
+        return Choice::default();
+    }
+    let Some(mut conf) = read(nodes, edits) else { return Choice::default() };
+    skip_fencing(&mut conf, |_| true);
+    let qualified = Vec::from_iter(conf.services_without_fencing().map(|service| service.name.clone()));
+    if !qualified.is_empty() {
+        report.questions.push(question(&qualified, answers, place));
+    }
+    let wanted = wanted(&conf, answers, place, report);
+    for (service, why) in skip_fencing(&mut conf, |name| wanted.contains(name)) {
+        let text = sentence!("{service} needs fencing: {why}", service = short(service.bare()), why);
+        report.warning(place, "fencing-required", text, "it fails over only if its node can be fenced");
+    }
+    let edit = |name: &ServiceName| Edit::SetService {
+        name: name.clone(),
+        attributes: changes([(REQUIRE_FENCING, "0")]),
+        resources: None,
+    };
+    let edits = Vec::from_iter(conf.services_without_fencing().map(|service| edit(&service.name)));
+    if edits.is_empty() {
+        return Choice::default();
+    }
+    if conf.is_set_up_without_fencing() {
+        report.set_default("fencing", "no fence method; no service waits for fencing");
+    }
+    Choice { edits, conf: Some(conf) }
+}
+
+/// The answer for one service wins over that for all.
+fn wanted(conf: &Conf, answers: &Answers, place: SourceLocation, report: &mut Report) -> Vec<ServiceName> {
+    let mut wanted = Vec::new();
+    for service in conf.services.iter().filter(|service| !service.copies) {
+        let key = key_of(&service.name);
+        let has_own_answer = answers.text(&key).is_some();
+        if !answers.is_yes(if has_own_answer { &key } else { WITHOUT_FENCING }) {
+            continue;
+        }
+        // A part that is not translated can be a shared disk.
+        if service.skips_fencing && !service.autostart && !has_own_answer {
+            let text = sentence!(
+                "{service} keeps its fencing, because it does not start automatically and may be incomplete",
+                service = short(service.name.bare())
+            );
+            let hint = sentence!("if it has no shared data, answer {key} with yes", key);
+            report.warning(place, "fencing-required", text, hint);
+        } else {
+            wanted.push(service.name.clone());
+        }
+    }
+    wanted
+}
+
+fn question(qualified: &[ServiceName], answers: &Answers, place: SourceLocation) -> Question {
+    let services = short(&Vec::from_iter(qualified.iter().map(ServiceName::bare)).join(", "));
+    let all = Control { key: WITHOUT_FENCING.to_owned(), label: "Yes, without fencing".into(), is_switch: true };
+    let own = |name: &ServiceName| Control {
+        key: key_of(name),
+        label: sentence!("Yes, for {service}", service = name.bare()).into(),
+        is_switch: true,
+    };
+    let own = qualified.iter().map(own).filter(|own| qualified.len() > 1 || answers.text(&own.key).is_some());
+    let text = sentence!(
+        "May {services} fail over without fencing? The files show no shared data. While the nodes are cut off from \
+         each other, a server and its jobs can run on both, each with its own local data.",
+        services
+    );
+    Question {
+        rule: WITHOUT_FENCING,
+        place,
+        text: text.into(),
+        default: "no, a service fails over only after its node is fenced".into(),
+        controls: std::iter::once(all).chain(own).collect(),
+    }
+}
