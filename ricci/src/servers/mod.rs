@@ -7,6 +7,7 @@ mod config;
 mod copies;
 mod data_folders;
 pub(super) mod disk;
+mod gateway;
 mod inventory;
 pub(super) mod listeners;
 mod mariadb;
@@ -129,6 +130,9 @@ pub(super) async fn inspect(JsonBody(asked): JsonBody<InspectServer>) -> Result<
     if let Some(address) = asked.address {
         facts.network = attached_network(address).await?;
         facts.answers = profile::answers(address, &asked.ports, asked.is_web).await;
+        if asked.ping_gateway {
+            facts.gateway = gateway::answering(asked.gateway, address, facts.network.as_deref()).await;
+        }
     }
     Ok(Json(ServerFacts { program, ..facts }))
 }

@@ -35,7 +35,7 @@ async fn page(
     let known = known(app, &who, cluster).await?;
     let (shell, head) = frame(app, who, &known.cluster, "services").await?;
     let text = |name: &str| sent.map(|fields| fields.text(name).to_owned()).unwrap_or_default();
-    let [main, more] = template_fields(template, text);
+    let [main, more] = template_fields(template, !known.conf.has_fence_methods(), text);
     let (mut data, main): (Vec<_>, Vec<_>) = main.into_iter().partition(|field| field.name.starts_with("fs-"));
     if let Some(disk) = data.first_mut() {
         disk.choices = shared_disks(&app.seen_storage(&known.cluster).await?);
@@ -110,6 +110,8 @@ fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<ServiceFromTempl
         target: fields.optional("a-client-target"),
         options: fields.optional("a-client-options"),
         xmlfile: fields.optional("a-vm-xmlfile"),
+        require_fencing: (fields.text("a-ip-require-fencing") == "0").then_some(false),
+        gateway: fields.optional("a-ip-gateway"),
         accept: false,
     })
 }

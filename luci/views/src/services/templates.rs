@@ -23,6 +23,8 @@ pub const ENTRIES: &[(&str, &str, &str)] = &[
     ("cloud", "ip-cloud", ""),
     ("route_table", "ip-route-table", ""),
     ("probe_port", "ip-probe-port", ""),
+    ("require_fencing", "ip-require-fencing", ""),
+    ("gateway", "ip-gateway", ""),
     ("device", "fs-device", "fs"),
     ("size", "fs-size", ""),
     ("space", "folder-space", ""),
@@ -49,6 +51,8 @@ const CLOUDS: &[(&str, &str)] = &[
     ("google", "Google Cloud"),
 ];
 
+const FAILOVERS: &[(&str, &str)] = &[("", "after the failed node is fenced"), ("0", "without fencing")];
+
 /// The entries that a template shows at once, and those under *Advanced*.
 fn entries(template: ServiceTemplate) -> [&'static [&'static str]; 2] {
     use ServiceTemplate::{Apache, Mariadb, Nfs, Nginx, Postgresql, Redis, Samba, Script, Systemd, Vm};
@@ -74,6 +78,8 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
         None => {
             let (label, widget) = match key {
                 "cloud" => ("Cloud", Widget::Choice(CLOUDS)),
+                "require_fencing" => ("Fail over", Widget::Choice(FAILOVERS)),
+                "gateway" => ("Gateway to check", Widget::Text),
                 "interface" => ("Network interface", Widget::Text),
                 "size" => ("Size of the replicated folder", Widget::Text),
                 "space" => ("Space for the copies", Widget::Text),
@@ -106,6 +112,11 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
             "/health",
         ),
         "cloud" => ("Adds the agent that routes the address to the active node. Not tested in a cloud.", ""),
+        "require_fencing" => (
+            "Only a service without shared data can fail over without fencing. Otherwise it needs a fence device or the watchdog.",
+            "",
+        ),
+        "gateway" => ("Without fencing: a router that answers pings, or none. Default: the gateway of the nodes.", ""),
         "interface" => ("Required in AWS and Google Cloud.", "eth0"),
         "route_table" => {
             ("AWS only: the route table of the overlay address. The nodes need /usr/bin/aws.", "rtb-0123456789abcdef0")
@@ -117,13 +128,21 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
     Field { name: name.into(), hides_name: true, value, help: help.into(), placeholder: example.into(), ..field }
 }
 
-/// The main and the advanced fields of a template. `value` reads a field of the submitted form.
-pub fn template_fields(template: ServiceTemplate, value: impl Fn(&str) -> String) -> [Vec<Field>; 2] {
+/// The main and the advanced fields of a template. `value` reads a field of the submitted form. A cluster that
+/// `lacks_fencing` shows `require_fencing` at once.
+pub fn template_fields(
+    template: ServiceTemplate,
+    lacks_fencing: bool,
+    value: impl Fn(&str) -> String,
+) -> [Vec<Field>; 2] {
     let [main, more] = entries(template);
     let cloud = if main.contains(&"address") { &CLOUD_ENTRIES[..] } else { &[] };
     let has_program = !matches!(template, ServiceTemplate::Nfs | ServiceTemplate::Vm);
     let files = if has_program { &["files", "files_from"][..] } else { &[] };
-    [[main, files].concat(), [more, cloud].concat()].map(|keys| {
+    // The other two templates always have shared data.
+    let fencing = if has_program { &["require_fencing", "gateway"][..] } else { &[] };
+    let (offered, advanced) = fencing.split_at(usize::from(lacks_fencing && has_program));
+    [[main, offered, files].concat(), [more, advanced, cloud].concat()].map(|keys| {
         let rows = keys.iter().filter_map(|key| ENTRIES.iter().find(|(own, ..)| own == key));
         rows.map(|row| entry(template, *row, value(&format!("a-{}", row.1)))).collect()
     })
@@ -136,6 +155,7 @@ pub struct ReviewPanel {
     pub errors: Vec<(Text, Text)>,
     pub warnings: Vec<(Text, Text)>,
     pub corrections: Vec<Text>,
+    pub offer: Option<Text>,
     /// What the nodes reported: label and value.
     pub found: Vec<(&'static str, String)>,
     /// The nodes whose data can be copied: name, size, and whether it is selected.
@@ -162,6 +182,7 @@ impl ReviewPanel {
             errors: with(true),
             warnings: with(false),
             corrections: review.corrections.clone(),
+            offer: review.offer.clone(),
             found: found
                 .into_iter()
                 .filter_map(|(label, value)| Some((label, value?)))

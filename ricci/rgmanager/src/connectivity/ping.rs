@@ -14,7 +14,7 @@ const HEADER: usize = 8;
 const ANSWER_MAX: usize = 512;
 
 /// Returns when the address responds. Has no timeout. `padding`: the number of further bytes.
-pub(crate) async fn ping(address: IpAddr, padding: usize) -> io::Result<()> {
+pub async fn ping(address: IpAddr, padding: usize) -> io::Result<()> {
     let (family, protocol, (request, answer)) = match address {
         IpAddr::V4(_) => (AddressFamily::INET, ipproto::ICMP, OF_V4),
         IpAddr::V6(_) => (AddressFamily::INET6, ipproto::ICMPV6, OF_V6),

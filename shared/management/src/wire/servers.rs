@@ -55,6 +55,9 @@ pub struct InspectServer {
     pub is_web: bool,
     /// Also list the scripts, units and networks of the node.
     pub inventory: bool,
+    /// Also ping `gateway`, or else the default gateway in the network of `address`.
+    pub ping_gateway: bool,
+    pub gateway: Option<IpAddr>,
 }
 
 /// What a node found.
@@ -85,6 +88,9 @@ pub struct ServerFacts {
     /// `None` unless it was asked for, and from a release that cannot list it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub inventory: Option<Box<Inventory>>,
+    /// The gateway of `ping_gateway`, if it has answered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<IpAddr>,
 }
 
 /// What a node has for resources, without the programs that the node itself needs.

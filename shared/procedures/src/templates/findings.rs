@@ -265,6 +265,9 @@ fn local_folder(wanted: &ServiceFromTemplate, directory: &str, holds_other: bool
             ),
         ),
         Some(_) => warning(text, sentence!("Leave the mount point empty, so that the disk holds the data.")),
+        None if wanted.skips_fencing() => {
+            warning(text, sentence!("Keep the same files on all nodes. Data that clients write needs fencing."))
+        }
         None => warning(
             text,
             sentence!(

@@ -9,6 +9,7 @@ use model::agents::servers::GUARD_STARTS;
 use model::conf::edit::{Attributes, ResourceSpec, ServiceSpec};
 use model::conf::secrets::sealed;
 use model::conf::services::client_checks::{self, CheckKind};
+use model::conf::services::without_fencing::REQUIRE_FENCING;
 use model::ids::{NodeName, ServiceName};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -145,6 +146,12 @@ pub struct ServiceFromTemplate {
     pub options: Option<String>,
     /// The definition of the virtual machine.
     pub xmlfile: Option<String>,
+    /// `false`: the service fails over without fencing. Only for a service without shared data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub require_fencing: Option<bool>,
+    /// Without fencing: the address of the first connectivity target, or `none`. Default: the gateway of the nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<String>,
     /// Make the corrections that the review lists, and continue despite its warnings.
     #[serde(default)]
     pub accept: bool,
@@ -194,7 +201,7 @@ impl ServiceFromTemplate {
         let data = [&mut self.device, &mut self.size, &mut self.space, &mut self.mountpoint];
         let program =
             [&mut self.unit, &mut self.units, &mut self.file, &mut self.target, &mut self.options, &mut self.xmlfile];
-        let further = [&mut self.page, &mut self.files, &mut self.files_from];
+        let further = [&mut self.page, &mut self.files, &mut self.files_from, &mut self.gateway];
         for field in network.into_iter().chain(data).chain(program).chain(further) {
             *field = field.take().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
         }
@@ -204,6 +211,10 @@ impl ServiceFromTemplate {
     /// The disk, unless the template creates it as a replicated folder.
     pub(super) fn shared_device(&self) -> Option<&String> {
         self.device.as_ref().filter(|_| self.size.is_none())
+    }
+
+    pub(super) fn skips_fencing(&self) -> bool {
+        self.require_fencing == Some(false)
     }
 
     pub(super) fn further_units(&self) -> Vec<String> {
@@ -277,6 +288,7 @@ impl ServiceFromTemplate {
         let further = found.further_units.iter().map(|unit| resource("systemd", &[("unit", unit)], Vec::new()));
         resources.extend(with_address(self, program.into_iter().chain(further).collect()));
         own.extend(attributes(&[(GUARD_STARTS, if found.is_guarded { "1" } else { "" })]));
+        own.extend(attributes(&[(REQUIRE_FENCING, if self.skips_fencing() { "0" } else { "" })]));
         resources.extend(self.client_check(found));
         let first = found.port.map(|port| (found.check.unwrap_or(self.template.check(port)), port));
         resources.extend(super::checks::of_page(self, first));

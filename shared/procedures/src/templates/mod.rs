@@ -9,6 +9,7 @@ mod input;
 mod replicated;
 mod review;
 mod running;
+mod without_fencing;
 
 use calls::claims::Claim;
 use futures_util::future::join_all;
@@ -120,6 +121,8 @@ fn subject(wanted: &ServiceFromTemplate) -> InspectServer {
         },
         units: wanted.further_units(),
         profile: true,
+        ping_gateway: without_fencing::wants_gateway(wanted),
+        gateway: without_fencing::entered_gateway(wanted),
         ..InspectServer::default()
     }
 }
@@ -129,6 +132,7 @@ pub async fn review(cluster: &dyn Cluster, wanted: &ServiceFromTemplate, text: &
     let (entered, wanted) = (wanted, &replicated::with_device(wanted)?);
     let assumed = wanted.service(&wanted.assumed());
     check_entries(wanted, &assumed)?;
+    without_fencing::check(wanted, text, &assumed)?;
     let hosts = nodes_of(&with_service(text, &assumed)?, std::slice::from_ref(&assumed.name));
     if let Some(node) = wanted.source.as_ref().filter(|node| !hosts.contains(node)) {
         return Err(Failure::field("source", sentence!("the service cannot run on {node}", node)));
@@ -153,6 +157,7 @@ pub async fn review(cluster: &dyn Cluster, wanted: &ServiceFromTemplate, text: &
         let conf = check_edits(text, &review.creation.edits(text))?;
         review.add(findings::of_services(&conf, &assumed.name));
         files::add(cluster, wanted, (&conf, &hosts), &mut review).await?;
+        without_fencing::add(wanted, &conf, &findings::hosts(&reports), &mut review);
     }
     Ok(review)
 }
@@ -176,7 +181,10 @@ impl Creation {
             Some(layout) => {
                 folders::edits::add_service(&Document::parse(text).0, self.service.clone(), &layout.nodes())
             }
-            None => vec![Edit::AddService { service: self.service.clone() }],
+            None => {
+                let target = self.gateway.and_then(|gateway| without_fencing::target_edit(gateway, text));
+                target.into_iter().chain([Edit::AddService { service: self.service.clone() }]).collect()
+            }
         }
     }
 

@@ -1,6 +1,8 @@
 //! What a template would do with the nodes as they are: the service, the corrections, and the steps that make them.
 //! Asks no node.
 
+use std::net::IpAddr;
+
 use management::health::checks::Severity;
 use management::setup::folders::{Layout, state_text};
 use management::setup::review::{Finding, error, warning};
@@ -43,6 +45,9 @@ pub struct Creation {
     pub folder: Option<Layout>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<crate::service_files::SyncFiles>,
+    /// Becomes the first connectivity target of the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<IpAddr>,
     /// The entries, and the corrections of their review. Earlier releases did not store them.
     pub accepted: Option<(ServiceFromTemplate, Vec<Text>)>,
 }
@@ -64,6 +69,9 @@ pub struct Review {
     pub profile: Option<Profile>,
     /// The paths with the settings of the server, if none follow the service.
     pub proposed_files: Vec<String>,
+    /// In a cluster without fence methods: that the service could have `require_fencing`. It needs no acceptance.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub offer: Option<Text>,
     /// The nodes have different settings, and `files_from` is missing.
     #[serde(skip)]
     pub lacks_files_source: bool,
@@ -287,6 +295,7 @@ pub(super) fn review(wanted: &ServiceFromTemplate, reports: &[Report], unique: u
     let mut review = Review {
         findings: doubt.filter(|_| wanted.source.is_none()).into_iter().collect(),
         proposed_files: Vec::new(),
+        offer: None,
         lacks_files_source: false,
         corrections,
         unit: hosts.iter().find_map(|(_, facts)| Some(facts.program.as_ref()?.name.clone())),
@@ -295,7 +304,15 @@ pub(super) fn review(wanted: &ServiceFromTemplate, reports: &[Report], unique: u
         check: wanted.listen().and(found.check).zip(found.port).map(|(kind, port)| format!("{} {port}", kind.name())),
         source,
         sources,
-        creation: Creation { service: wanted.service(&found), setup, stages, folder: None, files: None, accepted },
+        creation: Creation {
+            service: wanted.service(&found),
+            setup,
+            stages,
+            folder: None,
+            files: None,
+            gateway: None,
+            accepted,
+        },
     };
     review.add(findings::of_nodes(wanted, &found, reports));
     review

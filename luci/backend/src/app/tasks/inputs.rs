@@ -156,6 +156,7 @@ impl Input {
                 stages: Vec::new(),
                 folder: None,
                 files: None,
+                gateway: None,
                 accepted: None,
             }
             .into(),

@@ -20,6 +20,7 @@ pub(super) const SERVICES: Topic = Topic {
             .keys(Keys::Only(&[ADDFROMTEMPLATE]))
             .examples(&[
                 "web template=nginx address=192.0.2.80/24",
+                "proxy template=nginx address=192.0.2.82/24 require_fencing=0",
                 "shop template=systemd unit=shop.service port=8080 address=192.0.2.81/24 size=20G",
             ]),
         long("lsservers", "list the servers that run on the nodes and belong to no service")
@@ -177,6 +178,9 @@ const ADDFROMTEMPLATE: &[Key] = &[
     key("device", "DEVICE", "Keep the data on this shared disk: a path, LABEL=NAME or UUID=ID."),
     key("mountpoint", "DIR", "Of the folder or disk.").by_default("where the server has its data, or /srv/NAME"),
     key("source", "NODE", "Its data is copied.").by_default("the node with the most data"),
+    key("require_fencing", "1|0", "0: fail over without fencing. Only without shared data.").by_default("1"),
+    key("gateway", "ADDRESS|none", "Without fencing: the first connectivity target.")
+        .by_default("the gateway of the nodes"),
     key("domain", "DOMAIN", "The failover domain.").by_default("all nodes"),
     key("unit", "UNIT", "Required for systemd. For a server, it selects one of several instances."),
     key("units", "UNIT,...", "Further units that run with the server, such as PHP-FPM or a timer."),

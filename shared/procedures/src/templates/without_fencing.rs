@@ -1,0 +1,119 @@
+//! A template with `require_fencing=0`: its refusal, its warning, and the gateway as a connectivity target. Also offers
+//! the option in a cluster without fence methods.
+
+use std::net::IpAddr;
+
+use management::formats::commands;
+use management::setup::review::{error, warning};
+use model::conf::edit::{AttributeChanges, Edit, ServiceSpec, TargetSpec};
+use model::conf::types::Conf;
+use model::conf::view;
+use model::sentence;
+use model::sentence::Sentence;
+
+use super::findings::{RespondingNode, those};
+use super::{Review, ServiceFromTemplate, ServiceTemplate};
+use crate::runner::cluster::{edited, model};
+use crate::runner::failure::{Failure, Result};
+
+/// The value of `gateway` that declines the proposal.
+const NO_GATEWAY: &str = "none";
+
+const TARGET_NAME: &str = "gateway";
+
+/// The gateway that the administrator has entered.
+pub(super) fn entered_gateway(wanted: &ServiceFromTemplate) -> Option<IpAddr> {
+    wanted.gateway.as_deref()?.parse().ok()
+}
+
+pub(super) fn wants_gateway(wanted: &ServiceFromTemplate) -> bool {
+    wanted.skips_fencing() && !wanted.gateway.as_deref().is_some_and(|text| text.eq_ignore_ascii_case(NO_GATEWAY))
+}
+
+/// Refuses entries that do not fit `require_fencing`, before the rules of cluster.conf report them by line.
+pub(super) fn check(wanted: &ServiceFromTemplate, text: &str, service: &ServiceSpec) -> Result<()> {
+    if !wanted.skips_fencing() {
+        return match wanted.gateway {
+            Some(_) => Err(Failure::field("gateway", sentence!("only a service without fencing gets a gateway"))),
+            None => Ok(()),
+        };
+    }
+    let conf = view::read(&edited(text, &[Edit::AddService { service: service.clone() }])?).0;
+    let Some(conf) = conf else { return Ok(()) };
+    if let Some(why) = conf.service(&service.name).and_then(|own| conf.why_fencing_is_required(own)) {
+        let text = sentence!("{service} needs fencing: {why}", service = wanted.name, why);
+        return Err(Failure::field("require_fencing", text));
+    }
+    let Some(address) = wanted.gateway.as_ref().filter(|_| wants_gateway(wanted)) else { return Ok(()) };
+    let fault = match entered_gateway(wanted) {
+        None => sentence!("{address} is not an IP address", address),
+        Some(_) if !conf.connectivity.targets.is_empty() => {
+            sentence!("the cluster already has connectivity targets, which the service follows")
+        }
+        Some(_) => return Ok(()),
+    };
+    Err(Failure::field("gateway", fault))
+}
+
+/// Adds the warning and the gateway, or the offer. `conf` has the new service.
+pub(super) fn add(wanted: &ServiceFromTemplate, conf: &Conf, hosts: &[RespondingNode<'_>], review: &mut Review) {
+    if !wanted.skips_fencing() {
+        review.offer = offer(wanted, conf, &review.creation.service).map(Into::into);
+        return;
+    }
+    review.add(vec![warning(
+        sentence!("Without fencing, the server can run on two nodes while they are cut off from each other"),
+        sentence!("Make sure that it writes no data that clients need, and runs no job that must run only once."),
+    )]);
+    let Some(gateway) = gateway(wanted, conf, hosts) else { return };
+    // A node that reaches no target takes nothing over.
+    match those(hosts, |facts| facts.gateway != Some(gateway)) {
+        Some(nodes) if wanted.gateway.is_some() => review.add(vec![error(
+            sentence!("{gateway} does not answer pings from {nodes}", gateway, nodes),
+            sentence!("Enter a router or server that answers, or none."),
+        )]),
+        Some(_) => {}
+        None => {
+            let change = sentence!(
+                "Add the gateway {gateway} as a connectivity target, so that services run on a node that reaches it",
+                gateway
+            );
+            review.corrections.push(change.into());
+            review.creation.gateway = Some(gateway);
+            if let Some((_, corrections)) = &mut review.creation.accepted {
+                corrections.clone_from(&review.corrections);
+            }
+        }
+    }
+}
+
+/// All services follow a new target, so it is proposed only if none of them relies on fencing.
+fn gateway(wanted: &ServiceFromTemplate, conf: &Conf, hosts: &[RespondingNode<'_>]) -> Option<IpAddr> {
+    if !wants_gateway(wanted) || !conf.connectivity.targets.is_empty() {
+        return None;
+    }
+    let found = hosts.first().and_then(|(_, facts)| facts.gateway);
+    entered_gateway(wanted).or(found.filter(|_| conf.services_that_wait_for_fencing().next().is_none()))
+}
+
+/// Databases and file servers qualify with local data, but their clients would lose what they wrote.
+fn offer(wanted: &ServiceFromTemplate, conf: &Conf, service: &ServiceSpec) -> Option<Sentence> {
+    use ServiceTemplate::{Apache, Nginx, Script, Systemd};
+    let is_open = wanted.require_fencing.is_none() && conf.nodes.len() > 1 && !conf.has_fence_methods();
+    let suits = matches!(wanted.template, Apache | Nginx | Script | Systemd)
+        && conf.why_fencing_is_required(conf.service(&service.name)?).is_none();
+    (is_open && suits).then(|| {
+        sentence!(
+            "The cluster has no fencing, so {name} stays down when its node fails. It has no shared data and can fail over without fencing. To allow that later, run: {command}",
+            name = wanted.name,
+            command = commands::line(["ccs", "--setservice", wanted.name.as_str(), "require_fencing=0"])
+        )
+    })
+}
+
+/// The edit that adds the gateway, unless the configuration `text` has got targets since the review.
+pub(super) fn target_edit(gateway: IpAddr, text: &str) -> Option<Edit> {
+    let target = TargetSpec { name: TARGET_NAME.to_owned(), address: gateway.to_string(), ..TargetSpec::default() };
+    let edit = Edit::SetConnectivity { attributes: AttributeChanges::new(), targets: Some(vec![target]) };
+    model(text).is_ok_and(|conf| conf.connectivity.targets.is_empty()).then_some(edit)
+}
