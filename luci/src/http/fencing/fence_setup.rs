@@ -1,5 +1,5 @@
 //! One form for the fencing of all nodes: what they are, their devices with one login,
-//! the watchdog behind them, and a test.
+//! the watchdog behind them, and a test. Also the choice to do without fencing.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +12,7 @@ use management::setup::fencing::{self, PowerDevice};
 use management::setup::platforms::{NodePlatform, PLATFORMS, PlatformRow, add_defaults, proposal};
 use model::agents::sbd;
 use model::conf::cluster::watchdog;
+use model::conf::cluster::without_fencing::{USUAL_TOKEN_MS, set_token};
 use model::conf::edit::{Attributes, Edit};
 use model::conf::secrets::masking::MASK;
 use model::conf::types::{Conf, Node};
@@ -27,8 +28,10 @@ use crate::http::configuration::conf::{WorkingConf, frame, known};
 use crate::http::layout::error::PageError;
 use crate::http::layout::forms::Fields;
 use crate::http::layout::page::{Page, at, render};
-use crate::http::layout::submit::respond;
+use crate::http::layout::submit::{NextPage, respond};
 use crate::http::session::PostedForm;
+
+const NO_FENCING: &str = "none";
 
 fn unfenced(conf: &Conf) -> impl Iterator<Item = &Node> {
     conf.nodes.iter().filter(|node| has_no_device(node))
@@ -49,6 +52,8 @@ fn address_field(node: &Node) -> String {
 pub(in crate::http) struct Choice {
     nodes: String,
     agent: String,
+    /// `none` for the set-up without fencing.
+    fencing: String,
 }
 
 impl Choice {
@@ -99,6 +104,10 @@ async fn page(
     Ok(FenceSetupPage {
         root: at(cluster, ""),
         base: known.base(),
+        lacks_fencing: !conf.has_fence_methods(),
+        without_fencing: choice.fencing == NO_FENCING && !conf.has_fence_methods(),
+        waiting_services: Vec::from_iter(conf.services_that_wait_for_fencing().map(|it| it.name.bare())).join(", "),
+        usual_token: conf.has_short_token().then(|| sent.is_none_or(|fields| fields.checked("usual-token"))),
         platform,
         proposed: proposed.map_or("", |row| row.key),
         installed,
@@ -185,7 +194,27 @@ fn edits(current: &CurrentConf, fields: &Fields, devices: &[PowerDevice]) -> Res
     let conf = current.loaded.conf.as_ref();
     let conf = conf.ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
     let watchdog = (fields.checked("watchdog") && is_watchdog_free(conf)).then(Attributes::new);
-    Ok(fencing::edits(&current.loaded.document, devices, watchdog.as_ref()))
+    let mut edits = fencing::edits(&current.loaded.document, devices, watchdog.as_ref());
+    edits.extend((fields.checked("usual-token") && conf.has_short_token()).then(|| set_token(USUAL_TOKEN_MS)));
+    Ok(edits)
+}
+
+/// Shortens the token timeout, and continues with the first service.
+async fn save_without_fencing(app: &App, who: Principal, working: &WorkingConf, fields: &Fields) -> Page {
+    let cluster = &working.cluster;
+    let next = async {
+        if working.conf.has_fence_methods() {
+            return Err(AppError::Conflict("the cluster has fence methods".into()));
+        }
+        let to = at(cluster, "/add-service");
+        let Some(edit) = working.conf.shorten_token() else { return Ok(NextPage::Page(to)) };
+        let message = sentence!("token timeout shortened for services without fencing");
+        let done = app.change_conf(&who, cluster, fields.base()?, &message, |_| Ok(vec![edit])).await?;
+        Ok(NextPage::version(to, sentence!("Token timeout shortened"), done))
+    };
+    let next = Box::pin(next).await;
+    let choice = Choice { fencing: NO_FENCING.to_owned(), ..Choice::default() };
+    respond(app, who, next, |who, errors| page(app, who, cluster, (&choice, None, None), errors)).await
 }
 
 /// Errors of the configuration are left to the change itself.
@@ -204,8 +233,12 @@ pub(in crate::http) async fn save(
     PostedForm { who, mut fields }: PostedForm,
 ) -> Page {
     let working = known(&app, &who, &cluster.name).await?;
+    if fields.text("fencing") == NO_FENCING {
+        return Box::pin(save_without_fencing(&app, who, &working, &fields)).await;
+    }
     let conf = &working.conf;
-    let choice = Choice { nodes: fields.text("nodes").to_owned(), agent: fields.text("agent").to_owned() };
+    let choice =
+        Choice { nodes: fields.text("nodes").to_owned(), agent: fields.text("agent").to_owned(), ..Choice::default() };
     let mut plugs =
         PlugForm::new(&app, &cluster, (choice.row().unwrap_or(&PLATFORMS[0]), &choice.agent), names(conf)).await?;
     let [of_boards, _] = login_fields(|_| String::new());

@@ -2,4 +2,5 @@
 
 mod fence_devices;
 mod fence_setup;
+mod set_up_without_fencing;
 mod watchdog;

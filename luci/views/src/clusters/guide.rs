@@ -51,6 +51,8 @@ pub struct GuideChoice {
 #[derive(Debug)]
 pub struct Guide {
     pub steps: Vec<GuideStep>,
+    /// The administrator has chosen that, and no service waits for fencing.
+    pub without_fencing: bool,
 }
 
 /// The data that determines which steps are complete.
@@ -64,15 +66,12 @@ impl Guide {
     /// `root`: path of the cluster's pages.
     pub fn new(root: &str, snapshot: &Snapshot, conf: Option<&Conf>) -> Self {
         let found = GuideInput { root: root.to_owned(), conf, status: snapshot.live() };
-        let mut steps = vec![
-            found.members(),
-            found.quorum(),
-            found.devices(),
-            found.methods(),
-            found.proof(),
-            found.service(),
-            found.runs(),
-        ];
+        let without_fencing = found.is_without_fencing();
+        let mut steps = vec![found.members(), found.quorum(), found.devices()];
+        if !without_fencing {
+            steps.extend([found.methods(), found.proof()]);
+        }
+        steps.extend([found.service(), found.runs()]);
         let next = steps.iter().position(|step| !step.done);
         for (place, step) in steps.iter_mut().enumerate() {
             step.is_next = next == Some(place);
@@ -82,7 +81,7 @@ impl Guide {
                 (false, false) => Badge { kind: Kind::Off, word: "later" },
             };
         }
-        Self { steps }
+        Self { steps, without_fencing }
     }
 
     pub fn done(&self) -> usize {
@@ -124,6 +123,10 @@ impl GuideInput<'_> {
         self.conf.map(|conf| conf.nodes.as_slice()).unwrap_or_default()
     }
 
+    fn is_without_fencing(&self) -> bool {
+        self.conf.is_some_and(Conf::is_set_up_without_fencing)
+    }
+
     fn members(&self) -> GuideStep {
         let all = self.nodes().len();
         let is_member = |node: &&NodeStatus| node.configured && node.member == Membership::Member;
@@ -141,6 +144,9 @@ impl GuideInput<'_> {
         let all = self.conf.map_or(0, Conf::votes);
         let two_node = self.conf.is_some_and(|conf| conf.cman.two_node);
         let text = match (two_node, all) {
+            (true, _) if self.is_without_fencing() => {
+                sentence!("If two nodes lose contact, a service stays on the node that still answers for its address.")
+            }
             (true, _) => sentence!(
                 "If two nodes lose contact, the first to fence the other continues alone. To choose the \
                 survivor, set a delay of a few seconds on the fence device of that node, so that it is fenced \
@@ -165,7 +171,11 @@ impl GuideInput<'_> {
 
     fn devices(&self) -> GuideStep {
         let count = self.conf.map_or(0, |conf| conf.fence_devices.len());
+        let done = count > 0 || self.is_without_fencing();
         let text = match count {
+            _ if self.is_without_fencing() => {
+                sentence!("The cluster has no fencing. Only services that you allow to do without it fail over.")
+            }
             0 => sentence!(
                 "A failed node must be off before its services start elsewhere. One form sets up the management boards \
                 and watchdogs of all nodes."
@@ -178,7 +188,7 @@ impl GuideInput<'_> {
             _ => self.way("Fence devices", "/fence-devices"),
         };
         let ways = vec![way];
-        GuideStep { choices: self.fencing_choices(), ..step("devices", "Choose how to fence", count > 0, text, ways) }
+        GuideStep { choices: self.fencing_choices(), ..step("devices", "Choose how to fence", done, text, ways) }
     }
 
     fn fencing_choices(&self) -> Vec<GuideChoice> {
@@ -194,6 +204,8 @@ impl GuideInput<'_> {
         // sbd and rgmanager cannot use the same watchdog.
         let is_watchdog_free = !has_watchdog && !has_sbd;
         let watchdog = is_watchdog_free.then_some(watchdog);
+        let is_open = self.conf.is_some_and(|conf| !conf.has_fence_methods() && !conf.is_set_up_without_fencing());
+        let no_fencing = is_open.then(|| self.way("Continue without fencing", "/set-up-fencing?fencing=none"));
         vec![
             GuideChoice {
                 id: "device",
@@ -230,6 +242,14 @@ impl GuideInput<'_> {
                     the same failures as the watchdog and replaces it. Two nodes need no witness.",
                 in_use: has_sbd,
                 ways: is_watchdog_free.then(|| self.way("Set up SBD", "/storage?sbd=true")).into_iter().collect(),
+            },
+            GuideChoice {
+                id: "none",
+                title: "No fencing",
+                text: "Only for services without shared data, such as a proxy. Two machines are enough. While they are \
+                    cut off from each other, the server can run on both.",
+                in_use: self.is_without_fencing(),
+                ways: Vec::from_iter(no_fencing),
             },
         ]
     }

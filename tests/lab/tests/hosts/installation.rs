@@ -16,6 +16,8 @@ use lab::{
 };
 
 const SOON: Duration = Duration::from_secs(300);
+/// For a failover without fencing on a busy machine. The benchmark compares its time with that of keepalived.
+const RECOVERY: Duration = Duration::from_secs(20);
 /// On the lab's client.
 const URL: &str = "http://10.77.0.200:8000";
 const PASSWORD: &str = "westos-2012";
@@ -102,7 +104,8 @@ fn type_command(lab: &Lab, host: usize, command: &str) -> CommandOutput {
         .replace("192.0.2.80", SERVICE_ADDRESS);
     let answers = match command.split(' ').next() {
         Some("passwd") => format!("{PASSWORD} {PASSWORD}"),
-        Some("ccs") => format!("{BMC_PASSWORD} {PASSWORD} {PASSWORD}"),
+        Some("ccs") if command.contains(" agent=") => format!("{BMC_PASSWORD} {PASSWORD} {PASSWORD}"),
+        Some("ccs") => format!("{PASSWORD} {PASSWORD}"),
         _ => "y".to_owned(),
     };
     let script = format!("export HOME=/root RELEASE_URL={URL}; printf '%s\\n' {answers} | {command}");
@@ -147,7 +150,8 @@ fn refuse_forgeries(lab: &Lab, publisher: &Publisher) {
 fn commands_of_the_readme_lead_to_a_service_that_survives_a_power_cut() {
     let blocks = commands("README.md", "Install");
     assert_eq!(blocks, commands("README.zh-CN.md", "安装"));
-    let [build, node_from_file, node_from_release, on_one_node, luci_from_file, luci_from_release] = &blocks[..] else {
+    let [build, node_from_file, node_from_release, _, on_one_node, luci_from_file, luci_from_release] = &blocks[..]
+    else {
         panic!("{blocks:?}")
     };
     // The packages of the debug build stand in for its result.
@@ -196,6 +200,48 @@ fn commands_of_the_readme_lead_to_a_service_that_survives_a_power_cut() {
     assert_eq!(lab.sh_ok(Endpoint::Host(survivor), left).unwrap(), "/etc/cluster/cluster.conf\n");
     assert_eq!(lab.boot_id(survivor).unwrap(), boot);
     watch.finish().unwrap();
+}
+
+#[test]
+fn four_commands_of_the_readme_survive_a_pulled_plug_without_fencing() {
+    let blocks = commands("README.md", "Install");
+    let [_, on_each_node, _, on_one_node, ..] = &blocks[..] else { panic!("{blocks:?}") };
+    let on_each_node = Vec::from_iter(on_each_node.iter().filter(|command| !command.starts_with("apt ")).cloned());
+    assert!(2 * on_each_node.len() + on_one_node.len() <= 4, "{blocks:?}");
+
+    let lab = Lab::create(LabOptions::hosts(2)).unwrap();
+    let gateway = Endpoint::Client.address();
+    for host in [1, 2] {
+        // As Debian's package leaves nginx, in a network with a router.
+        let prepare = format!("systemctl enable --now nginx && ip route replace default via {gateway}");
+        lab.sh_ok(Endpoint::Host(host), &prepare).unwrap();
+        lab.put(host, "/var/www/html/index.html", format!("{}\n", host_name(host)), 0o644).unwrap();
+        type_all(&lab, host, &on_each_node);
+    }
+    let said = type_all(&lab, 1, on_one_node);
+    assert!(said.contains(&format!("Add the gateway {gateway} ")), "{said}");
+
+    let address = SERVICE_ADDRESS.parse().unwrap();
+    let client = lab.poll_http(SocketAddrV4::new(address, 80), "/").unwrap();
+    let served_by = |host, since| drop(client.wait_page(since, RECOVERY, |page| page == host_name(host)).unwrap());
+    let [owner] = lab.holders(address.into())[..] else { panic!("{said}") };
+    served_by(owner, SystemTime::now());
+    let survivor = 3 - owner;
+    let began = SystemTime::now();
+    // At once, because a reader of the README does not wait for anything either.
+    served_by(survivor, lab.pull_plug(owner).unwrap());
+    println!("{said}outage after the pulled plug: {:?}", client.outage(began));
+
+    // The first owner returns without disturbing the clients, and is the next standby.
+    let returned = SystemTime::now();
+    lab.restore(owner).unwrap();
+    let joined = format!("clustat | grep 'node{owner} .*Online.*rgmanager'");
+    wait_for("the first owner", SOON, || lab.sh_ok(Endpoint::Host(survivor), &joined).ok()).unwrap();
+    served_by(survivor, SystemTime::now());
+    assert_eq!(lab.holders(address.into()), [survivor]);
+    let answers = client.answers();
+    let mut since_return = answers.iter().filter(|answer| answer.sent >= returned);
+    assert!(since_return.all(|answer| answer.page() != Some(&host_name(owner))));
 }
 
 #[test]

@@ -42,13 +42,14 @@ fn setup_reviews_first_and_adds_only_what_is_missing() {
         sh(host, "test ! -e /etc/cluster/cluster.conf");
     }
 
-    setup(pair, 0, &["is running on node1,node2", "- Fencing of node1,node2", "- A service"]);
+    setup(pair, 0, &["is running on node1,node2", "- Fencing of node1,node2", "fencing=none", "- A service"]);
     setup("other nodes=node1,node2", 1, &["node2 belongs to the cluster prod"]);
     setup("prod nodes=node1", 1, &["prod has the nodes node1,node2"]);
     setup(&fenced, 0, &["--runfencetest node1,node2 powercycle", "watchdog=1 witness=HOST"]);
     let conf = sh(2, "cat /etc/cluster/cluster.conf");
     assert!(conf.contains("bmc-node1") && !conf.contains(BMC_PASSWORD), "{conf}");
     setup(&fenced, 0, &["No change."]);
+    setup(&format!("{pair} fencing=none"), 1, &["prod has fence methods"]);
 
     // The first node has lost its files, so the key must come from the second.
     let key = sh(2, "sha256sum /etc/corosync/authkey");

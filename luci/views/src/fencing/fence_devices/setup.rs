@@ -83,6 +83,14 @@ pub struct FenceSetupPage {
     pub head: HeadPanel,
     pub root: String,
     pub base: String,
+    /// No node has a fence method, so the page presents the three ways to fail over.
+    pub lacks_fencing: bool,
+    /// The page shows the set-up without fencing.
+    pub without_fencing: bool,
+    /// The services that would stay down without fencing.
+    pub waiting_services: String,
+    /// Whether the usual token timeout is selected; `None` unless the cluster has the short one.
+    pub usual_token: Option<bool>,
     pub platform: &'static PlatformRow,
     /// The key of the platform that the nodes detect.
     pub proposed: &'static str,
@@ -111,6 +119,18 @@ pub struct FenceSetupPage {
 impl FenceSetupPage {
     fn platforms(&self) -> &'static [PlatformRow] {
         &PLATFORMS
+    }
+
+    /// The three ways: marker, title, query, and whether the page shows it.
+    fn ways(&self) -> [(&'static str, &'static str, &'static str, bool); 3] {
+        let is_plain = self.platform.platform == NodePlatform::Plain;
+        let watchdog = if self.needs_witness { "Watchdog with a witness" } else { "Watchdog" };
+        let device = if matches!(self.proposed, "" | "plain") { "?nodes=boards" } else { "" };
+        [
+            ("device", "Fence device", device, !self.without_fencing && !is_plain),
+            ("watchdog", watchdog, "?nodes=plain", !self.without_fencing && is_plain),
+            ("none", "No fencing", "?fencing=none", self.without_fencing),
+        ]
     }
 
     fn has_failed_test(&self) -> bool {

@@ -16,7 +16,7 @@ use crate::ccs::command_line::options::attributes;
 use crate::ccs::fault::CcsError;
 use crate::command_line::similar_names::suggestion;
 
-const OWN_OPTIONS: [&str; 5] = ["nodes", "agent", "watchdog", "witness", "certificate"];
+const OWN_OPTIONS: [&str; 6] = ["nodes", "agent", "watchdog", "witness", "certificate", "fencing"];
 /// Devices usually answer within a second or two.
 const SLOW_QUERY: Duration = Duration::from_secs(5);
 
@@ -28,6 +28,8 @@ pub(super) struct ClusterSpec {
     pub(super) watchdog: bool,
     pub(super) witness: Option<String>,
     pub(super) certificate: Option<String>,
+    /// `fencing=none`.
+    pub(super) without_fencing: bool,
 }
 
 impl ClusterSpec {
@@ -54,7 +56,7 @@ impl ClusterSpec {
                 return Err(CcsError::usage(format!("{key}= is given twice")));
             }
         }
-        let [nodes, agent, watchdog, witness, certificate] = OWN_OPTIONS.map(|name| given.remove(name));
+        let [nodes, agent, watchdog, witness, certificate, fencing] = OWN_OPTIONS.map(|name| given.remove(name));
         let nodes = nodes.ok_or_else(|| CcsError::usage("nodes= is missing; list the nodes as nodes=NODE,NODE"))?;
         let nodes: Vec<NodeName> = list("nodes", &nodes)?.into_iter().map(NodeName::from).collect();
         if let Some((_, node)) = nodes.iter().enumerate().find(|(place, node)| nodes[..*place].contains(node)) {
@@ -65,12 +67,19 @@ impl ClusterSpec {
         if certificate.is_some() && witness.is_none() {
             return Err(CcsError::usage("certificate= requires witness=HOST"));
         }
+        let without_fencing = fencing.is_some();
+        if fencing.is_some_and(|text| !text.trim().eq_ignore_ascii_case("none")) {
+            return Err(CcsError::usage("fencing= must be none; to set up fencing, use agent= or watchdog=1 instead"));
+        }
+        if without_fencing && (agent.is_some() || watchdog) {
+            return Err(CcsError::usage("fencing=none excludes agent= and watchdog=1; leave one of them out"));
+        }
         let devices = match (agent, given.keys().next()) {
             (Some(agent), _) => devices(&agent, schema, &nodes, given)?,
             (None, Some(key)) => return Err(CcsError::usage(format!("{key}= requires agent=, such as fence_ipmilan"))),
             (None, None) => Vec::new(),
         };
-        Ok(Self { name: name.clone(), nodes, devices, watchdog, witness, certificate })
+        Ok(Self { name: name.clone(), nodes, devices, watchdog, witness, certificate, without_fencing })
     }
 
     /// Where the wanted fencing does not suit what a node has. `has_watchdogs`: cluster.conf has their settings already.
@@ -190,14 +199,14 @@ fn devices(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use management::setup::fencing::edits;
     use model::conf::edit::apply_all;
     use model::conf::{load, new_document};
 
     use super::*;
 
-    fn parse(line: &str) -> Result<ClusterSpec, CcsError> {
+    pub(in crate::ccs::setup) fn parse(line: &str) -> Result<ClusterSpec, CcsError> {
         ClusterSpec::parse(&line.split(' ').map(str::to_owned).collect::<Vec<_>>(), None)
     }
 
@@ -272,6 +281,9 @@ mod tests {
             ("c nodes=a,a", "a is listed twice"),
             ("c nodes=a,b watchdg=1", "watchdg= is not an option"),
             ("c nodes=a,b watchdog=maybe", "1 or 0"),
+            ("c nodes=a,b fencing=0", "fencing= must be none"),
+            ("c nodes=a,b fencing=none watchdog=1", "excludes agent= and watchdog=1"),
+            ("c nodes=a,b fencing=none agent=fence_xvm plug=a,b", "excludes agent= and watchdog=1"),
             ("c nodes=a,b certificate=f", "requires witness="),
             ("c nodes=a,b ip=x,y", "ip= requires agent="),
             ("c nodes=a,b agent=fence_scsi", "not known to switch power"),

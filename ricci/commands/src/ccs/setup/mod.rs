@@ -1,12 +1,12 @@
-//! `ccs --setup`: from installed packages to a running cluster with fencing. It does only what the nodes lack, so it
-//! can be repeated.
+//! `ccs --setup`: from installed packages to a running cluster, with fencing or without. It does only what the nodes
+//! lack, so it can be repeated.
 
+mod choices;
 mod guests;
 mod input;
 mod review;
 
 use management::health::ProblemKind;
-use model::conf::cluster::watchdog;
 use model::conf::{Document, Edit, apply};
 use model::ids::ConfVersion;
 use procedures::clusters::join::CreateCluster;
@@ -61,7 +61,7 @@ pub(super) fn run(options: &Options) -> Result<String, CcsError> {
         let lines = Vec::from_iter(fault.text.lines().filter(|line| !line.contains(" --retry ")));
         CcsError::new(format!("{}\nTo finish the setup, repeat this command.", lines.join("\n")))
     })?;
-    summary(&review)
+    summary(&wanted, &review)
 }
 
 /// Fencing comes last, so that a node that fails to start is not switched off.
@@ -90,30 +90,25 @@ fn carry_out(options: &Options, wanted: &ClusterSpec, review: &Review) -> Result
     let version = ConfVersion(edit::version(&present)?.0.saturating_add(1));
     apply(&mut next, &Edit::SetVersion { version })?;
     target.write(&source, &next.print(), WriteOptions::of(options))?;
-    print(&format!("Fencing saved in configuration version {version}.\n"));
+    let subject = if wanted.without_fencing { "Token timeout" } else { "Fencing" };
+    print(&format!("{subject} saved in configuration version {version}.\n"));
     Ok(())
 }
 
 /// The state of the cluster, and each thing that a failover still needs with its command.
-fn summary(Review { nodes, proposal, .. }: &Review) -> Result<String, CcsError> {
+fn summary(wanted: &ClusterSpec, Review { nodes, machines, .. }: &Review) -> Result<String, CcsError> {
     let conf = check_edits(&block_on(nodes.conf())?, &[])?;
     let view = block_on(async { Ok(nodes.view().await) })?;
     let (ccs, mut missing) = (format!("ccs -h {}", nodes.host.host), Vec::new());
-    let unfenced: Vec<_> = conf.nodes.iter().filter(|node| node.methods.is_empty()).map(|node| &node.name).collect();
+    let without_fencing = wanted.without_fencing || conf.is_set_up_without_fencing();
     if conf.nodes.len() == 1 {
         missing.push(format!("A second node. Add it with: {ccs} --addnode NODE"));
-    } else if !unfenced.is_empty() {
-        missing.push(format!(
-            "Fencing of {}: the services of a failed node stay down. Repeat this command with {}",
-            wording::list(unfenced),
-            proposal.map_or("agent= or watchdog=1".to_owned(), |row| format!("{} ({})", row.options, row.title))
-        ));
-    } else if conf.nodes.iter().any(|node| node.watchdog_method().is_none() && node.methods.len() == 1) {
-        let witness = if watchdog::allows_two_quorums(&conf) { " witness=HOST" } else { "" };
-        let has_guests = conf.nodes.iter().any(|node| !node.hypervisors().is_empty());
-        let failure = if has_guests { "the host of a guest fails" } else { "the device fails with its node" };
-        missing.push(format!("A second fence method, in case {failure}. Repeat this command with watchdog=1{witness}"));
+    } else if without_fencing {
+        missing.extend(choices::waiting_services(&conf, &ccs));
+    } else {
+        missing.extend(machines.missing_fencing(&conf));
     }
+    choices::token_advice(&conf, &ccs).iter().for_each(warn);
     let problems = view.problems.iter().filter(|problem| problem.kind != ProblemKind::NoFenceMethod);
     missing.extend(problems.map(|problem| match (problem.kind, &problem.advice) {
         (ProblemKind::FencingUntested, _) => {
@@ -123,10 +118,14 @@ fn summary(Review { nodes, proposal, .. }: &Review) -> Result<String, CcsError> 
         (_, None) => problem.summary.to_string(),
     }));
     if conf.services.is_empty() {
-        missing.push(format!("A service, such as: {ccs} --addfromtemplate web template=nginx address=ADDRESS/PREFIX"));
+        let option = if without_fencing { " require_fencing=0" } else { "" };
+        let command = format!("{ccs} --addfromtemplate web template=nginx address=ADDRESS/PREFIX{option}");
+        missing.push(format!("A service, such as: {command}"));
     }
     let members = wording::list(conf.nodes.iter().map(|node| &node.name).filter(|name| view.is_member(name)));
-    let state = format!("The cluster {} is running on {members}.", conf.name);
+    let limit =
+        if without_fencing { " It has no fencing: only services with require_fencing=0 fail over." } else { "" };
+    let state = format!("The cluster {} is running on {members}.{limit}", conf.name);
     let missing = wording::bullets("missing", &missing.into_iter().map(Into::into).collect::<Vec<_>>());
     match view.live() {
         None => Err(CcsError::new("no cluster member responded; find the cause on a node with: clustat --diagnose")),

@@ -1,17 +1,19 @@
 //! What `ccs --setup` finds on the nodes, and what it would change. Changes nothing but the pairing.
 
-use management::setup::platforms::{self, PlatformRow};
 use management::setup::{fencing, witness};
 use management::wire::api::NodeReport;
 use model::conf::changes::declared;
 use model::conf::cluster::watchdog;
+use model::conf::cluster::without_fencing::set_token;
 use model::conf::edit::{Attributes, apply_all};
+use model::conf::services::without_fencing::SHORT_TOKEN_MS;
 use model::conf::types::{Conf, Node};
-use model::conf::{Document, Edit, Severity, new_document};
+use model::conf::{Document, Edit, Severity, apply, new_document, view};
 use model::ids::NodeName;
 use procedures::clusters::join::CreateCluster;
 use procedures::{Failure, check_edits};
 
+use super::choices::Machines;
 use super::guests::Guests;
 use super::input::ClusterSpec;
 use crate::ccs::command_line::options::Options;
@@ -32,8 +34,7 @@ pub(super) struct Review {
     pub(super) stopped: Vec<NodeName>,
     /// The witness, if the cluster lacks it.
     pub(super) witness: Option<String>,
-    /// What the nodes seem to be.
-    pub(super) proposal: Option<&'static PlatformRow>,
+    pub(super) machines: Machines,
     pub(super) warning: Option<String>,
     changes_fencing: bool,
 }
@@ -41,7 +42,11 @@ pub(super) struct Review {
 impl Review {
     pub(super) fn of(options: &Options, wanted: &ClusterSpec) -> Result<Self, CcsError> {
         // Names are checked before anything is sent to them.
-        let empty = new_document(&wanted.name, &wanted.nodes)?.print();
+        let mut empty = new_document(&wanted.name, &wanted.nodes)?;
+        if wanted.without_fencing {
+            apply(&mut empty, &set_token(SHORT_TOKEN_MS))?;
+        }
+        let empty = empty.print();
         checked(&empty, &[])?;
         let mut found = connect(options, wanted)?;
         let stopped = found.iter().filter(|(_, report)| !report.rgmanager.running);
@@ -65,7 +70,7 @@ impl Review {
             // The ricci of earlier releases does not report its hardware.
             if let Ok(hardware) = remote.call(calls::FENCE_HARDWARE, &()) {
                 refuse(wanted.misfits(&remote.host.as_str().into(), &hardware, watchdog::is_used(&conf)))?;
-                machines.push(hardware);
+                machines.push((remote.host.as_str().into(), hardware));
             }
         }
         let mut warning = None;
@@ -88,7 +93,7 @@ impl Review {
             first_version: present.is_none().then_some(empty),
             stopped,
             witness,
-            proposal: platforms::proposal(machines.iter()),
+            machines: Machines::of(&machines),
             warning,
             changes_fencing,
         })
@@ -113,6 +118,9 @@ impl Review {
         }
         if self.changes_fencing && wanted.watchdog {
             lines.push("make the watchdog the last fence method of every node".to_owned());
+        }
+        if wanted.without_fencing && (self.changes_fencing || self.first_version.is_some()) {
+            lines.push(format!("use no fencing, and a token timeout of {SHORT_TOKEN_MS} ms"));
         }
         wording::changes(&lines.into_iter().map(Into::into).collect::<Vec<_>>())
     }
@@ -187,6 +195,12 @@ fn conflicts(wanted: &ClusterSpec, conf: &Conf) -> Vec<String> {
     if present != wording::list(&wanted.nodes) {
         return vec![format!("{} has the nodes {present}; change them with --addnode and --rmnode", conf.name)];
     }
+    if wanted.without_fencing && conf.has_fence_methods() {
+        let name = &conf.name;
+        return vec![format!(
+            "{name} has fence methods; leave fencing=none out, its services can have require_fencing=0"
+        )];
+    }
     let has_other_device = |node: &&Node| {
         let mut own = node.methods.iter().filter(|it| !it.is_watchdog()).flat_map(|it| &it.devices).peekable();
         own.peek().is_some() && own.all(|one| wanted.devices.iter().all(|device| device.name != one.device))
@@ -202,7 +216,10 @@ fn new_witness(wanted: &ClusterSpec, conf: &Conf) -> Result<Option<String>, CcsE
     Ok(witness::edit(conf, Some(&host)).map(|_| host))
 }
 
-fn fencing_edits(wanted: &ClusterSpec, document: &Document) -> Vec<Edit> {
+pub(super) fn fencing_edits(wanted: &ClusterSpec, document: &Document) -> Vec<Edit> {
+    if wanted.without_fencing {
+        return Vec::from_iter(view::read(document).0.and_then(|conf| conf.shorten_token()));
+    }
     fencing::edits(document, &wanted.devices, wanted.watchdog.then(Attributes::new).as_ref())
 }
 

@@ -21,6 +21,7 @@ pub(super) const CLUSTER: Topic = Topic {
                 "prod nodes=node1,node2 agent=fence_ipmilan ip=192.0.2.11,192.0.2.12 username=admin",
                 "prod nodes=node1,node2 agent=fence_pve ip=pve1 plug=101,102 username=fence@pve",
                 "prod nodes=node1,node2 watchdog=1 witness=host3",
+                "prod nodes=node1,node2 fencing=none",
             ]),
         long_value("createcluster", "NAME", NOTHING, "create a new configuration")
             .about("It is empty, and overwrites an existing file. For a running cluster, use --setup.")
@@ -35,8 +36,7 @@ pub(super) const CLUSTER: Topic = Topic {
             .about("Each service stops where it runs. The cluster starts again when the nodes boot, in any order.")
             .examples(&["ccs -h node1 --poweroffall"]),
         long("noenable", "with --start: do not enable at boot").examples(&["ccs -h node1 --start --noenable"]),
-        long("nodisable", "with --stop or --stopall: do not disable at boot")
-            .examples(&["ccs -h node1 --stop --nodisable"]),
+        long("nodisable", "with --stop or --stopall: do not disable at boot").examples(&["ccs -h node1 --stop --nodisable"]),
         long("lsmanagers", "list each luci and ccs that is paired with the nodes"),
         long_value("revokemanager", "FINGERPRINT", NOTHING, "end the access of a lost luci or ccs")
             .about("Its connections close. A node that is off follows when it joins. It names the secrets to replace.")
@@ -167,7 +167,7 @@ pub(super) const MIGRATION: Topic = Topic {
     about: "An import prints what becomes of each line, and what you should decide. With -f, it also creates that \
             file, which must not exist. After an error nothing is created; with -i, services that lack something \
             are created but do not start. OLD=NEW renames a node, and the report names a KEY=ANSWER for each open \
-            question.",
+            question. With without-fencing=yes, the services without shared data fail over without fencing.",
     options: &[
         long_value(
             "import-heartbeat",
@@ -212,7 +212,7 @@ pub(super) const MIGRATION: Topic = Topic {
 
 const SETUP: &[Key] = &[
     key("nodes", "NODE,...", "The host names of the nodes.").required(),
-    key("agent", "AGENT", "A fence agent that switches power. Without fencing, nothing fails over."),
+    key("agent", "AGENT", "A fence agent that switches power."),
     key("ip", "ADDRESS,...", "The fence device, or one for each node in the order of nodes."),
     key("plug", "PLUG,...", "The outlet or guest of each node. Without it, the guests are listed."),
     key("username", "USER", "The login of the fence device."),
@@ -220,6 +220,7 @@ const SETUP: &[Key] = &[
     key("watchdog", "1|0", "Make the watchdog the last fence method. Two nodes need a witness.").by_default("0"),
     key("witness", "HOST", "A machine outside the cluster with the package cluster-witness."),
     key("certificate", "FILE", "As for --setwitness."),
+    key("fencing", "none", "Instead of agent and watchdog. Only services with require_fencing=0 fail over."),
 ];
 
 const SETWITNESS: &[Key] = &[key("certificate", "FILE", "From: cluster-witness certificate CLUSTER.")
