@@ -1,4 +1,4 @@
-//! luci, the management server: one console for any number of clusters, outside of them.
+//! luci, the management server: one console for any number of clusters, outside of them or on a node.
 //!
 //! The thin handlers in `http` call `app` of the crate `backend`, and render the structs of the crate `views`. A
 //! subject, such as fencing, has a folder of the same name in `http`, `views` and `app`. Pages are rendered from luci's

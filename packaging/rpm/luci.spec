@@ -30,8 +30,8 @@ Requires:       systemd
 
 %description
 Manages any number of clusters whose nodes run ricci: services, fencing,
-configuration versions and events. Install it on one machine, preferably
-outside the clusters.
+configuration versions and events. Install it on a machine outside the
+clusters, or on their nodes.
 
 %package -n ricci
 Summary:        Cluster node agent, resource group manager and commands

@@ -11,6 +11,7 @@ use axum::extract::{Extension, Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use calls::claims::{Lease, LeaseRequest};
+use calls::receipts::{ReceiptRequest, ReceiptResponse};
 use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::PacemakerFiles;
 use management::formats::openmetrics::CONTENT_TYPE;
@@ -77,6 +78,13 @@ pub(crate) async fn claim(State(app): AppState, JsonBody(request): JsonBody<Leas
         task_marks::publish(&app, app.claims.marks(&request, model::ids::Time(now_ms())));
     }
     Ok(Json(ahead))
+}
+
+pub(crate) async fn receipts(
+    State(app): AppState,
+    JsonBody(request): JsonBody<ReceiptRequest>,
+) -> Json<ReceiptResponse> {
+    Json(app.receipts.lock().await.handle(&request, model::ids::Time(now_ms())))
 }
 
 pub(crate) async fn pair(

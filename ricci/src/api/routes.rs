@@ -273,6 +273,8 @@ pub(crate) fn table() -> Vec<Route> {
         route(calls::TASKS, "The tasks of ccs of which this node has a copy.", tasks::list).named("TaskCopies"),
         route(calls::TASK, "The copy of a task of ccs.", tasks::read),
         route(calls::KEEP_TASK, "Keep a copy of a task of ccs.", tasks::keep).up_to(CONF),
+        route(calls::CONTINUE_TASK, "Continue a task of ccs on this node.", tasks::continue_here).status(202),
+        route(calls::RECEIPTS, "Reserve or record a notification of luci.", handlers::receipts).up_to(CONF),
         route(calls::METRICS, "Metrics in the OpenMetrics text format.", handlers::metrics).monitored(),
         route(calls::OPENAPI, "This document.", handlers::openapi),
     ]

@@ -8,6 +8,7 @@ pub(crate) mod last_operation;
 use std::path::Path;
 use std::sync::Arc;
 
+use calls::receipts::Receipts;
 use model::ids::BootId;
 use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::time::Instant;
@@ -56,6 +57,7 @@ pub(super) struct App {
     pub(super) log_readers: Semaphore,
     pub(super) meter: Meter,
     pub(super) claims: Claims,
+    pub(super) receipts: Mutex<Receipts>,
     /// Held while the copy of a task is replaced.
     pub(super) keeping_task: Mutex<()>,
     pub(super) backups: rgmanager::BackupWork,
@@ -114,6 +116,7 @@ impl App {
             log_readers: Semaphore::new(LOG_READERS_MAX),
             meter: Meter::default(),
             claims: Claims::default(),
+            receipts: Mutex::default(),
             keeping_task: Mutex::new(()),
             backups: rgmanager::BackupWork::default(),
             storage: Mutex::new(()),

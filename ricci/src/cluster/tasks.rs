@@ -1,19 +1,24 @@
-//! Keeps the copies of the tasks of `ccs` (`calls::tasks`), one file each. ricci never runs them.
+//! Keeps the copies of the tasks of `ccs` (`calls::tasks`), one file each. ricci runs no steps itself:
+//! on request, it starts `ccs --retry`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::{self, State};
-use calls::tasks::{TaskCopy, is_id};
+use axum::extract::{self, Extension, State};
+use axum::http::StatusCode;
+use calls::tasks::{Progress, TaskCopy, is_id};
 use management::wire::api::ProblemCode;
 use model::ids::Time;
 use node::atomic_files::{self, FileError};
 
 use crate::app::App;
 use crate::clock::now_ms;
+use crate::host::detach::{self, Start};
+use crate::http::caller::Manager;
 use crate::http::problem::ApiError;
 use crate::http::request_body::JsonBody;
+use crate::options::installed_program;
 
 /// The number of ended tasks that a node keeps, and that of the others.
 const KEPT_MAX: usize = 20;
@@ -82,6 +87,32 @@ pub(crate) async fn keep(
     let kept = atomic_files::off_loop(move || store(&folder, TaskCopy { received: Time(now_ms()), ..copy })).await?;
     super::task_marks::publish(&app, Vec::from_iter(app.claims.mark_of_stopped(&kept)));
     Ok(Json(kept))
+}
+
+/// Takes over a task from a `ccs` whose own machine is about to reboot.
+pub(crate) async fn continue_here(
+    State(app): State<Arc<App>>,
+    Extension(manager): Extension<Manager>,
+    id: extract::Path<String>,
+) -> Result<StatusCode, ApiError> {
+    let Json(TaskCopy { id, progress, .. }) = read(State(Arc::clone(&app)), id).await?;
+    if progress != Progress::Interrupted {
+        return Err(ApiError::refused("only an interrupted task can be continued"));
+    }
+    tracing::info!(origin = %manager, task = id, "continuing a task of ccs");
+    let start = move || {
+        let home = app.options.state_dir.display().to_string();
+        detach::start(&Start {
+            program: &installed_program("ccs"),
+            arguments: &["--retry", &id],
+            // With a user of its own, root's commands on this node treat it like a program on another machine.
+            environment: &[("HOME", &home), ("SUDO_USER", ""), ("LOGNAME", "ricci")],
+            pid_file: &app.options.run_dir.join("task.pid"),
+            log_file: &app.options.log_dir.join("tasks.log"),
+        })
+    };
+    atomic_files::off_loop(start).await?;
+    Ok(StatusCode::ACCEPTED)
 }
 
 /// The node leaves its cluster.

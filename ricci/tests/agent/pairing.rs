@@ -9,7 +9,7 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 /// Every path but the liveness check and pairing.
-const PINNED: [(&str, &str); 26] = [
+const PINNED: [(&str, &str); 28] = [
     ("GET", "/v1/node"),
     ("GET", "/v1/status"),
     ("GET", "/v1/status/stream"),
@@ -30,6 +30,8 @@ const PINNED: [(&str, &str); 26] = [
     ("POST", "/v1/claims"),
     ("GET", "/v1/tasks"),
     ("POST", "/v1/tasks"),
+    ("POST", "/v1/tasks/a1/run"),
+    ("POST", "/v1/receipts"),
     ("POST", "/v1/fence/test"),
     ("POST", "/v1/fence/watchdog-test"),
     ("GET", "/v1/agents/fence"),

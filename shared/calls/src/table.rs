@@ -37,6 +37,7 @@ use model::survival::{Survival, SurvivalQuery};
 use crate::Call;
 use crate::Verb::{Delete, Get, Post, Put};
 use crate::claims::{Lease, LeaseRequest};
+use crate::receipts::{ReceiptRequest, ReceiptResponse};
 use crate::tasks::TaskCopy;
 
 /// A node lets a paused keepalived continue after this time, whatever happens to the client.
@@ -225,6 +226,8 @@ pub const TASKS: Call<(), Vec<TaskCopy>> = Call::new(Get, "/v1/tasks");
 pub const TASK: Call<(), TaskCopy> = Call::new(Get, "/v1/tasks/{name}");
 /// Returns the copy that the node keeps.
 pub const KEEP_TASK: Call<TaskCopy, TaskCopy> = Call::new(Post, "/v1/tasks");
+pub const CONTINUE_TASK: Call<(), ()> = Call::new(Post, "/v1/tasks/{name}/run").ability("continue tasks of ccs");
+pub const RECEIPTS: Call<ReceiptRequest, ReceiptResponse> = Call::new(Post, "/v1/receipts").client_timeout_s(3);
 
 /// The installed agents of a class.
 pub fn agents(class: AgentClass) -> Call<(), Vec<api::AgentSummary>> {

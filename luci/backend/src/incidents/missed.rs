@@ -25,6 +25,12 @@ impl StreamGap {
         Self { since: confirmed.max(before.at), before, reported: Vec::new() }
     }
 
+    /// Whether the member that reports this status has rebooted meanwhile. It has no events of its own failure.
+    pub fn has_rebooted(&self, now: &ClusterStatus) -> bool {
+        let Some(own) = now.nodes.iter().find(|node| node.local) else { return false };
+        self.before.node(&own.name).is_some_and(|old| old.boot_id.is_some() && old.boot_id != own.boot_id)
+    }
+
     pub fn read(&mut self, facts: &[Fact]) {
         let is_failure = |fact: &&Fact| matches!(fact.kind, FactKind::NodeLost | FactKind::FenceDecided);
         let failures = facts.iter().filter(is_failure).filter(|fact| fact.at >= self.before.at);

@@ -29,6 +29,8 @@ impl ClusterLink<'_> {
             title: format!("{}: {title}", self.cluster),
             text: lines.collect::<Vec<_>>().join("\n"),
             link: self.link(&format!("/clusters/{}/checks", part(self.cluster))),
+            // Each luci checks at its own times, so their findings cannot be matched.
+            topics: Vec::new(),
         }
     }
 }

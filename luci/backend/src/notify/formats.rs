@@ -122,6 +122,8 @@ pub(super) mod tests {
             sent_at: None,
             error: String::new(),
             delivered: String::new(),
+            topics: String::new(),
+            sent_by_other: false,
         }
     }
 

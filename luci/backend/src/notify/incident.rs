@@ -41,6 +41,7 @@ impl ClusterLink<'_> {
             title: format!("{}: {title}", self.cluster),
             text: lines.join("\n"),
             link: self.link(&format!("/clusters/{}", part(self.cluster))),
+            topics: super::topics::of_incident(incident, status.at),
         }
     }
 

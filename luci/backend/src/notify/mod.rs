@@ -6,6 +6,7 @@ mod formats;
 mod incident;
 mod mail;
 mod problems;
+pub(crate) mod topics;
 mod webhook;
 
 use std::time::Duration;

@@ -24,6 +24,7 @@ pub fn of_failing_channel(name: &str, error: &str, console: &str) -> NewNotice {
         title: format!("luci: notifications do not reach {name}"),
         text: format!("Cause: {error}\n\nWhat to do:\n- Correct the channel, then send a test message."),
         link: ClusterLink { cluster: "", console }.link("/notifications"),
+        topics: Vec::new(),
     }
 }
 
@@ -52,6 +53,7 @@ impl ClusterLink<'_> {
             title: format!("{}: {title}", self.cluster),
             text: lines.join("\n"),
             link: self.link(&format!("/clusters/{}", part(self.cluster))),
+            topics: Vec::new(),
         }
     }
 }

@@ -14,14 +14,18 @@ use procedures::drills::DrillResult;
 use crate::app::tasks::inputs::{Input, input};
 use crate::app::tasks::journal::Journal;
 use crate::app::{App, AppError};
+use crate::ids::ClusterId;
 use crate::repo::clusters::{Cluster, ClusterState};
 use crate::repo::tasks::{Task, TaskKind, TaskState};
+use crate::watcher::{Snapshot, StreamState};
 
 /// Delay before a task is run again after an error of the database.
 const AGAIN: Duration = Duration::from_secs(2);
 /// An error that lasts this many runs fails the task, so that it can be retried or canceled.
 const ERRORS_MAX: u32 = 30;
 const STATUS_WAIT: Duration = Duration::from_secs(10);
+/// The network of a node can return minutes after its luci, for example behind a switch that runs spanning tree.
+const BOOT_WAIT: Duration = Duration::from_secs(300);
 
 /// Runs the tasks that `app` wakes, until luci stops.
 pub async fn drive_woken(app: App) {
@@ -55,6 +59,9 @@ async fn run(app: &App, id: &str) -> Result<(), AppError> {
     {
         wait_for_health(app, &cluster).await?;
     }
+    if let (TaskKind::Maintenance, Some(cluster)) = (task.kind, task.cluster_id) {
+        wait_for_quorum(app, cluster).await;
+    }
     let (journal, plan) = Journal::open(app, task).await?;
     let procedure = plan.procedure();
     let end = procedures::run(procedure, &journal.nodes, &journal).await?;
@@ -81,6 +88,16 @@ async fn run(app: &App, id: &str) -> Result<(), AppError> {
     app.repo.leave_running(id, state).await?;
     app.watchers.touch(task.cluster_id);
     Ok(())
+}
+
+/// A maintenance may have rebooted the machine of this luci.
+async fn wait_for_quorum(app: &App, cluster: ClusterId) {
+    let Some(mut changes) = app.watchers.subscribe(cluster) else { return };
+    let is_known = |snapshot: &Snapshot| {
+        matches!(snapshot.link, StreamState::NotRunning { .. }) || snapshot.live().is_some_and(|it| it.quorum.quorate)
+    };
+    // The next step reports what is still missing.
+    let _ = tokio::time::timeout(BOOT_WAIT, async { changes.wait_for(is_known).await.is_ok() }).await;
 }
 
 /// A drill is refused while fencing is untested. After a restart, luci knows the proofs of the members only once it has

@@ -54,6 +54,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
         interrupted: None,
     };
     loop {
+        follower.begin_gap();
         match follower.open().await {
             Ok(opened) => {
                 let why = follower.read(opened).await;
@@ -86,6 +87,14 @@ struct StreamFollower {
 }
 
 impl StreamFollower {
+    fn begin_gap(&mut self) {
+        if self.interrupted.is_none() {
+            let snapshot = self.watcher.snapshot.borrow();
+            let before = snapshot.status.as_deref().filter(|status| is_good_view(status)).zip(snapshot.status_at);
+            self.interrupted = before.map(|(status, at)| StreamGap::new(status.clone(), clock::time(at)));
+        }
+    }
+
     /// Opens the best available stream, or returns why there is none.
     async fn open(&mut self) -> Result<OpenStream, StreamState> {
         let now = clock::now_ms();
@@ -108,7 +117,7 @@ impl StreamFollower {
                 let since = since.clone();
                 async move {
                     tokio::time::sleep(STAGGER * place).await;
-                    (node.name.clone(), follower.try_open(node, since.as_ref()).await)
+                    follower.try_open(node, since.as_ref()).await
                 }
             })
             .collect();
@@ -122,20 +131,23 @@ impl StreamFollower {
                 () = tokio::time::sleep_until(deadline), if fallback.is_some() => None,
             };
             match next {
-                Some((_, Ok(opened))) if self.is_good(&opened.first) => return Ok(opened),
-                Some((node, Ok(opened))) => {
+                Some(Ok(opened)) if self.is_good(&opened.first) && !self.lacks_events(&opened.first) => {
+                    return Ok(opened);
+                }
+                Some(Ok(opened)) => {
                     // A node that has just booted sees only itself.
-                    if fallback.is_none() || self.last.as_ref() == Some(&node) {
+                    let rank = |it: &OpenStream| (self.is_good(&it.first), self.last.as_ref() == Some(it.ricci.node()));
+                    if fallback.as_ref().is_none_or(|other| rank(&opened) > rank(other)) {
                         fallback = Some(opened);
                     }
                     deadline = Instant::now() + BETTER_WAIT;
                 }
-                Some((_, Err(error)))
+                Some(Err(error))
                     if error.problem().is_some_and(|problem| problem.code == ProblemCode::ClusterNotRunning) =>
                 {
                     not_running += 1;
                 }
-                Some((_, Err(error))) => silent.push(error.to_string()),
+                Some(Err(error)) => silent.push(error.to_string()),
                 None => break,
             }
         }
@@ -156,6 +168,12 @@ impl StreamFollower {
         Ok(OpenStream { ricci, stream, first })
     }
 
+    /// A luci on a node fails with that node, and learns what happened from the others.
+    fn lacks_events(&self, item: &StreamItem) -> bool {
+        let StreamItem::Whole { status, .. } = item else { return false };
+        self.interrupted.as_ref().is_some_and(|gap| gap.has_rebooted(status))
+    }
+
     /// Whether this member is in the quorate partition.
     fn is_good(&self, item: &StreamItem) -> bool {
         match item {
@@ -171,11 +189,6 @@ impl StreamFollower {
         let node = ricci.node().clone();
         tracing::info!(cluster = %self.watcher.cluster, member = %node, "following");
         self.last = Some(node.clone());
-        if self.interrupted.is_none() {
-            let snapshot = self.watcher.snapshot.borrow();
-            let before = snapshot.status.as_deref().filter(|status| is_good_view(status)).zip(snapshot.status_at);
-            self.interrupted = before.map(|(status, at)| StreamGap::new(status.clone(), clock::time(at)));
-        }
         let mut item = first;
         let mut next_store = Instant::now() + STORE_EVERY;
         let mut poor_until = Instant::now() + POOR_VIEW;

@@ -27,6 +27,7 @@ use axum_server::accept::Accept;
 use axum_server::tls_rustls::{RustlsAcceptor, RustlsConfig};
 use base64::Engine as _;
 use calls::claims::{LeaseRequest, Leases};
+use calls::receipts::{ReceiptRequest, Receipts};
 use imports::heartbeat::HeartbeatFiles;
 use imports::pacemaker::PacemakerFiles;
 use management::health::diagnosis::{Diagnosis, Facts, diagnose};
@@ -237,6 +238,10 @@ pub struct World {
     pub reads_port: bool,
     /// By node.
     pub leases: BTreeMap<String, Leases>,
+    /// By node.
+    pub receipts: BTreeMap<String, Receipts>,
+    /// Nodes that have no events, as after a boot.
+    pub without_facts: BTreeSet<String>,
     /// Details of the status that the fake does not simulate.
     pub edits: Vec<StatusEdit>,
     /// Weak points that the fake does not find.
@@ -341,6 +346,7 @@ impl Fake {
             .route(path::REBOOT, post(reboot))
             .route(path::CLUSTER_POWER_OFF, post(power_off))
             .route(calls::CLAIM.spec.path, post(claim))
+            .route(calls::RECEIPTS.spec.path, post(receipts))
             .route(path::PACKAGE_UPDATE, get(packages).post(update_packages))
             .layer(middleware::from_fn_with_state(server.clone(), only_paired));
         Router::new()
@@ -1365,7 +1371,10 @@ async fn stream(State(server): State<Server>) -> Response {
             sequence += 1;
             let position = StreamPosition { stream: format!("stream-{}", server.name), sequence };
             let status = Box::new(server.fake.status(&server.name));
-            let facts = server.fake.world.lock().expect("lock").facts.clone();
+            let facts = {
+                let world = server.fake.world.lock().expect("lock");
+                if world.without_facts.contains(&server.name) { Vec::new() } else { world.facts.clone() }
+            };
             let item = StreamItem::Whole { position, status, facts };
             let line = serde_json::to_string(&item).expect("json") + "\n";
             if sender.send(Ok(line)).await.is_err() {
@@ -1625,6 +1634,14 @@ async fn claim(State(server): State<Server>, Json(request): Json<LeaseRequest>) 
         return no_path(calls::CLAIM.spec.path);
     }
     Json(world.leases.entry(server.name.clone()).or_default().handle(&request, now().0)).into_response()
+}
+
+async fn receipts(State(server): State<Server>, Json(request): Json<ReceiptRequest>) -> Response {
+    let mut world = server.fake.world.lock().expect("lock");
+    if world.nodes[&server.name].is_old {
+        return no_path(calls::RECEIPTS.spec.path);
+    }
+    Json(world.receipts.entry(server.name.clone()).or_default().handle(&request, now())).into_response()
 }
 
 /// The node is back at once.

@@ -5,4 +5,5 @@ mod availability;
 mod incidents;
 pub(crate) mod logs;
 mod notifications;
+mod on_nodes;
 mod timeline;

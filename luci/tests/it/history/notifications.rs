@@ -63,7 +63,7 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 /// A mail server that requires STARTTLS and a login. Returns its port, its certificate and the received mail.
-async fn mail_server(luci: &TestApp) -> (u16, String, UnboundedReceiver<String>) {
+pub(super) async fn mail_server(luci: &TestApp) -> (u16, String, UnboundedReceiver<String>) {
     let identity = tls::load_or_make(luci.dir.path(), "mail", "localhost", Purpose::Server).expect("certificate");
     let certificate = std::fs::read_to_string(luci.dir.path().join("mail.crt")).expect("certificate");
     let acceptor = TlsAcceptor::from(Arc::new(tls::server_config(&identity).expect("settings")));
@@ -108,7 +108,7 @@ async fn web_server() -> (String, UnboundedReceiver<Value>) {
     (url, taken)
 }
 
-async fn next<T>(taken: &mut UnboundedReceiver<T>) -> T {
+pub(super) async fn next<T>(taken: &mut UnboundedReceiver<T>) -> T {
     tokio::time::timeout(PATIENCE, taken.recv()).await.expect("nothing arrived").expect("open")
 }
 
@@ -210,7 +210,7 @@ async fn test_message_says_why_it_was_not_sent() {
 }
 
 /// A web server that gives every request this reply, and passes on its URL, its proxy login and its body.
-async fn recorder(reply: &'static str) -> (String, UnboundedReceiver<(String, String, String)>) {
+pub(super) async fn recorder(reply: &'static str) -> (String, UnboundedReceiver<(String, String, String)>) {
     let (requests, taken) = unbounded_channel();
     let take = move |uri: Uri, headers: HeaderMap, body: String| async move {
         let login = headers.get("proxy-authorization").and_then(|login| login.to_str().ok()).unwrap_or_default();

@@ -394,6 +394,7 @@ async fn notifications(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
         title: "web was down".into(),
         text: String::new(),
         link: String::new(),
+        topics: Vec::new(),
     };
     for incident in [Some(7), Some(7), Some(8), None] {
         said!(out, repo.add_notice(&[all, one], &notice(incident)));
@@ -407,12 +408,19 @@ async fn notifications(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
     said!(out, repo.end_try(next[1].id, "", None));
     let sent = repo.recent_notices(9).await.expect("messages").into_iter().filter(|notice| notice.sent_at.is_some());
     assert_eq!(sent.map(|notice| notice.id).collect::<Vec<_>>(), [next[1].id]);
+    said!(out, repo.set_sent_by_other(next[0].id));
+    assert!(repo.recent_notices(9).await.expect("messages").iter().any(|notice| notice.sent_by_other));
     said!(out, repo.set_delivered(next[0].id, &["a@example.org".into(), "b@example.org".into()]));
     for (error, changes, fails) in [("refused", true, true), ("refused", false, true), ("", true, false)] {
         assert_eq!(said!(out, repo.set_channel_error(all, error)), changes);
         assert_eq!(repo.channels().await.expect("channels")[0].failing_since.is_some(), fails);
     }
-    let reported = [ReportedProblem { name: "ricci/n1".into(), severity: Severity::Warning, summary: "silent".into() }];
+    let reported = [ReportedProblem {
+        name: "ricci/n1".into(),
+        severity: Severity::Warning,
+        summary: "silent".into(),
+        since_at: 5,
+    }];
     said!(out, repo.report_problems(cluster, &reported, &[]));
     assert_eq!(said!(out, repo.reported_problems(cluster)), reported);
     let acceptance = Acceptance { by: "anna".into(), reason: "ordered".into(), until: Time(1 << 50) };

@@ -31,6 +31,7 @@ pub struct NoticeLine {
     pub title: String,
     pub text: String,
     pub sent: bool,
+    pub sent_by_other: bool,
     /// Time of the next attempt.
     pub next: Option<String>,
     pub error: String,
@@ -82,6 +83,7 @@ impl NotificationsPanel {
             title: notice.title,
             text: notice.text,
             sent: notice.sent_at.is_some(),
+            sent_by_other: notice.sent_by_other,
             next: notice.next_at.map(time),
             error: notice.error,
         };

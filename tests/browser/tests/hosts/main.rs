@@ -11,6 +11,7 @@ mod guests;
 mod maintenance;
 mod monitoring;
 mod observers;
+mod on_nodes;
 mod outages;
 mod quorum_device;
 mod story;

@@ -187,6 +187,7 @@ impl App {
             title: "Test message from luci".into(),
             text: sentence!("{who} requested this message. Notifications work.", who = who.name).text(),
             link: self.console.clone(),
+            topics: Vec::new(),
         };
         self.write_notice(&[id], &notice).await
     }

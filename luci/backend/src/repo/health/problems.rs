@@ -17,6 +17,7 @@ pub struct ReportedProblem {
     pub name: String,
     pub severity: Severity,
     pub summary: String,
+    pub since_at: i64,
 }
 
 impl Repo {
@@ -51,7 +52,7 @@ impl Repo {
     }
 
     pub async fn reported_problems(&self, cluster: ClusterId) -> Result<Vec<ReportedProblem>> {
-        let sql = "SELECT name, severity, summary FROM reported_problems WHERE cluster_id = $1 ORDER BY name";
+        let sql = "SELECT name, severity, summary, since_at FROM reported_problems WHERE cluster_id = $1 ORDER BY name";
         Ok(self.query_as(sql).bind(cluster).fetch_all(&self.pool).await?)
     }
 
@@ -64,12 +65,13 @@ impl Repo {
     ) -> Result<()> {
         let mut tx = self.pool.begin().await?;
         self.query("DELETE FROM reported_problems WHERE cluster_id = $1").bind(cluster).execute(&mut tx).await?;
-        for ReportedProblem { name, severity, summary } in problems {
-            self.query("INSERT INTO reported_problems (cluster_id, name, severity, summary) VALUES ($1, $2, $3, $4)")
+        for ReportedProblem { name, severity, summary, since_at } in problems {
+            self.query("INSERT INTO reported_problems (cluster_id, name, severity, summary, since_at) VALUES ($1, $2, $3, $4, $5)")
                 .bind(cluster)
                 .bind(name)
                 .bind(*severity)
                 .bind(summary)
+                .bind(*since_at)
                 .execute(&mut tx)
                 .await?;
         }

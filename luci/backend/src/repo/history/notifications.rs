@@ -1,5 +1,6 @@
 //! Notification channels, and the queue of messages until they are sent or abandoned.
 
+use calls::receipts::Topic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -162,6 +163,8 @@ pub struct NewNotice {
     pub title: String,
     pub text: String,
     pub link: String,
+    /// Empty for a message that every luci sends for itself.
+    pub topics: Vec<Topic>,
 }
 
 /// A message and its delivery state.
@@ -186,6 +189,11 @@ pub struct Notice {
     /// The recipients that an unfinished e-mail has reached, one per line.
     #[serde(skip)]
     pub delivered: String,
+    /// The `topics` of `NewNotice`, as JSON.
+    #[serde(skip)]
+    pub topics: String,
+    /// Another luci had sent the same news to all recipients.
+    pub sent_by_other: bool,
 }
 
 /// A period in which a cluster's notifications are suppressed.
@@ -288,10 +296,11 @@ impl Repo {
         notice: &NewNotice,
     ) -> Result<()> {
         let now = clock::now_ms();
+        let topics = to_json("notification topics", &notice.topics)?;
         for channel in channels {
             self.query(
-                "INSERT INTO notices (channel_id, cluster, incident, kind, severity, title, text, link, at, tries, next_at, error)
-                 VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, 0, $9, '') ON CONFLICT DO NOTHING",
+                "INSERT INTO notices (channel_id, cluster, incident, kind, severity, title, text, link, at, tries, next_at, error, topics)
+                 VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, 0, $9, '', $10) ON CONFLICT DO NOTHING",
             )
             .bind(*channel)
             .bind(&notice.cluster)
@@ -302,6 +311,7 @@ impl Repo {
             .bind(&notice.text)
             .bind(&notice.link)
             .bind(now)
+            .bind(&topics)
             .execute(&mut *tx)
             .await?;
         }
@@ -360,6 +370,13 @@ impl Repo {
             .bind(sent_at)
             .execute(&self.pool)
             .await?;
+        Ok(())
+    }
+
+    /// Ends a message that another luci has sent.
+    pub async fn set_sent_by_other(&self, notice: NoticeId) -> Result<()> {
+        let sql = "UPDATE notices SET sent_by_other = TRUE, error = '', next_at = NULL, sent_at = $2 WHERE id = $1";
+        self.query(sql).bind(notice).bind(clock::now_ms()).execute(&self.pool).await?;
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 
 pub mod heartbeat;
 pub mod problems;
+mod receipts;
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use tokio::task::{Id, JoinSet};
 use tokio::time::sleep;
 
+use self::receipts::Turn;
 use crate::app::{App, AppError};
 use crate::clock;
 use crate::ids::ChannelId;
@@ -71,8 +73,17 @@ async fn begin(app: &App, deliveries: &mut JoinSet<()>, busy: &mut BusyChannels)
 async fn deliver(app: &App, notice: &Notice) -> Result<(), AppError> {
     let channels = app.repo.channels().await?;
     let Some(channel) = channels.iter().find(|channel| channel.id == notice.channel_id) else { return Ok(()) };
+    let turn = Box::pin(Turn::take(app, &channel.target, notice)).await?;
+    if turn.is_needless() {
+        turn.end(&channel.target, |_| false).await;
+        app.repo.set_sent_by_other(notice.id).await?;
+        app.watchers.touch(None);
+        return Ok(());
+    }
     let mut delivered: Vec<String> = notice.delivered.lines().map(str::to_owned).collect();
+    delivered.extend(turn.informed_mailboxes(&channel.target));
     let error = send(&channel.target, notice, &mut delivered).await.err().unwrap_or_default();
+    turn.end(&channel.target, |to| error.is_empty() || delivered.iter().any(|reached| reached == to)).await;
     if !error.is_empty() {
         tracing::warn!(channel = channel.name, error, tries = notice.tries + 1, "a notification was not sent");
         app.repo.set_delivered(notice.id, &delivered).await?;

@@ -6,21 +6,38 @@ use std::time::Duration;
 
 use management::health::{Health, Problem, ProblemKind};
 use model::ids::ServiceName;
+use model::status::ClusterStatus;
 
 use crate::app::history::notifications;
 use crate::app::{App, AppError};
 use crate::clock;
 use crate::ids::{ChannelId, ClusterId};
 use crate::incidents::{Incident, Outage, has_no_failing_checks};
-use crate::notify::{ClusterLink, severity_of};
+use crate::notify::{ClusterLink, severity_of, topics};
 use crate::repo::clusters::{Cluster, ClusterState};
 use crate::repo::health::checks::Message;
 use crate::repo::health::problems::ReportedProblem;
-use crate::repo::history::notifications::{Channel, Severity};
+use crate::repo::history::notifications::{Channel, NewNotice, NoticeKind, Severity};
 
 const EVERY: Duration = Duration::from_secs(3);
 /// A restart of ricci or luci is over sooner than this.
 pub const HOLD_MS: i64 = 15_000;
+/// How long a node may take to boot the luci whose task has rebooted it.
+pub const BOOT_HOLD_MS: i64 = 10 * 60_000;
+
+/// How long a problem must last before it is reported. The task of a luci on a node looks abandoned while that node
+/// reboots.
+fn hold_ms(problem: &Problem, status: Option<&ClusterStatus>) -> i64 {
+    use ProblemKind::{NodeAbsent, Replication, Ricci, ServiceDegraded, Task};
+    let Some(status) = status.filter(|_| severity_of(problem) == Severity::Warning) else { return HOLD_MS };
+    let marks = status.evidence.iter().flat_map(|evidence| &evidence.tasks);
+    let paused = marks.filter(|mark| !mark.is_running && !mark.is_of_ccs());
+    let is_expected = paused.filter_map(|mark| mark.left_in_standby(status)).any(|node| match problem.kind {
+        NodeAbsent | Ricci | ServiceDegraded | Task => problem.nodes == std::slice::from_ref(node),
+        kind => kind == Replication,
+    });
+    if is_expected { BOOT_HOLD_MS } else { HOLD_MS }
+}
 
 /// Whether a problem of this kind causes a message here.
 fn is_reported(kind: ProblemKind) -> bool {
@@ -129,6 +146,16 @@ impl Reporter {
 }
 
 impl ObservedProblems {
+    fn record_of(&self, problem: &Problem) -> ReportedProblem {
+        let first_seen = self.since[&problem.key];
+        ReportedProblem {
+            name: problem.key.clone(),
+            severity: severity_of(problem),
+            summary: problem.summary.to_string(),
+            since_at: problem.since.map_or(first_seen, |since| clock::ms(since).min(first_seen)),
+        }
+    }
+
     async fn report(&mut self, app: &App, cluster: &Cluster, channels: &[Channel], now: i64) -> Result<(), AppError> {
         let snapshot = app.watchers.snapshot_or_unknown(cluster);
         let Health { mut problems, work, .. } = snapshot.health();
@@ -165,7 +192,8 @@ impl ObservedProblems {
         let work = app.repo.planned_work(cluster.id).await?;
         let is_planned = work.is_some_and(|work| (work.from_at..=work.until_at).contains(&now));
         problems.retain(|one| {
-            !is_planned && now - self.since[&one.key] >= HOLD_MS && reported.iter().all(|old| old.name != one.key)
+            let has_lasted = now - self.since[&one.key] >= hold_ms(one, snapshot.live());
+            !is_planned && has_lasted && reported.iter().all(|old| old.name != one.key)
         });
         let has_ended = !over.is_empty();
         if has_ended || !problems.is_empty() {
@@ -174,21 +202,25 @@ impl ObservedProblems {
             problems.retain(|one| !(is_down(one) && have_open_outages(&one.services, &incidents)));
             over.retain(|one| !ends_with_incident(&one.name, now, &incidents));
         }
+        let begun = Vec::from_iter(problems.iter().map(|problem| (problem, self.record_of(problem))));
         let subject = ClusterLink { cluster: &cluster.name, console: &app.console };
         let mut messages: Vec<Message> = Vec::new();
         for severity in [Severity::Error, Severity::Warning] {
             let takers = channels.iter().filter(|channel| channel.covers(cluster.id) && channel.takes(severity));
             let takers: Vec<ChannelId> = takers.map(|channel| channel.id).collect();
-            let begun: Vec<&Problem> = problems.iter().filter(|one| severity_of(one) == severity).collect();
-            let over: Vec<&str> = over.iter().filter(|one| one.severity == severity).map(|one| &*one.summary).collect();
-            let notices = [subject.of_problems(&begun), subject.of_solved_problems(&over)];
-            messages.extend(notices.into_iter().flatten().map(|notice| (takers.clone(), notice)));
+            let begun = begun.iter().filter(|(_, record)| record.severity == severity);
+            let (begun, records): (Vec<&Problem>, Vec<_>) = begun.map(|(problem, record)| (*problem, record)).unzip();
+            let over = Vec::from_iter(over.iter().filter(|one| one.severity == severity));
+            let summaries = Vec::from_iter(over.iter().map(|one| one.summary.as_str()));
+            let notices = [
+                (subject.of_problems(&begun), topics::of_problems(&records, NoticeKind::Begun, now)),
+                (subject.of_solved_problems(&summaries), topics::of_problems(&over, NoticeKind::Over, now)),
+            ];
+            for (notice, topics) in notices {
+                messages.extend(notice.map(|notice| (takers.clone(), NewNotice { topics, ..notice })));
+            }
         }
-        reported.extend(problems.iter().map(|problem| ReportedProblem {
-            name: problem.key.clone(),
-            severity: severity_of(problem),
-            summary: problem.summary.to_string(),
-        }));
+        reported.extend(begun.into_iter().map(|(_, record)| record));
         if has_ended || !messages.is_empty() {
             app.repo.report_problems(cluster.id, &reported, &messages).await?;
             app.outbox.notify_one();

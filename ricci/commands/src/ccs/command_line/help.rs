@@ -30,8 +30,8 @@ Read its data of ten minutes ago:
   ccs --testrestore db time=10m stay=2h
 Let another node fail, and measure the outage:
   ccs --rundrill node=node2
-Update and reboot one node after the other, from another machine:
-  ccs -h node1 --rollingmaintenance update reboot
+Update and reboot one node after the other:
+  ccs --rollingmaintenance update reboot
 Continue a task that has failed; --lstasks shows its ID:
   ccs --retry 3f9c2a71b0de
 Root on a node needs no password. On another machine, add -h node1.

@@ -240,9 +240,12 @@ fn maintain(options: &Options, host: NodeConnection, words: &[String]) -> Result
     }
     let [listed] = take("rollingmaintenance", &rest, ["nodes"])?;
     let nodes = Nodes::of_host(options, host)?;
-    let order = listed.map_or_else(|| nodes.names(), |names| names.split(',').map(|name| name.trim().into()).collect());
-    if reboot {
-        list::refuse_own_reboot(&nodes, &order)?;
+    let mut order = nodes.names();
+    if let Some(names) = listed {
+        order = names.split(',').map(|name| name.trim().into()).collect();
+    } else if reboot && let Some(own) = list::own_node_of(&nodes)? {
+        // The user sees the progress until this node reboots.
+        order.sort_by_key(|node| *node == own);
     }
     let maintenance = Maintenance { nodes: order, update, reboot };
     block_on(maintenance.check(&nodes))?;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use calls::tasks::{Progress, SEND_EVERY_MS, TaskCopy};
 use model::conf::load_view;
-use model::ids::{ConfVersion, RequestId, Time};
+use model::ids::{ConfVersion, NodeName, RequestId, Time};
 use model::sentence::Text;
 use model::status::{Command, Request};
 use procedures::{
@@ -18,6 +18,7 @@ use procedures::{
 };
 use serde_json::Value;
 
+use super::hand_over;
 use crate::ccs::command_line::options::Options;
 use crate::ccs::connection::cluster::{Nodes, unblocked};
 use crate::ccs::connection::home::{StateFolder, write};
@@ -72,6 +73,8 @@ pub(in crate::ccs) struct Journal<'a> {
     secret: Option<String>,
     terms: WriteOptions,
     backs_up: bool,
+    /// For a maintenance: the node on which this command runs.
+    own_node: Option<NodeName>,
     /// When each step last printed its progress.
     printed: Mutex<BTreeMap<(i64, i64), Instant>>,
 }
@@ -93,8 +96,24 @@ impl<'a> Journal<'a> {
             secret,
             terms,
             backs_up: options.backup,
+            own_node: None,
             printed: Mutex::default(),
         }
+    }
+
+    pub(super) fn on_node(self, own_node: Option<NodeName>) -> Self {
+        Self { own_node, ..self }
+    }
+
+    /// The node of this command, if another one must continue the task now.
+    pub(super) fn node_to_leave(&self) -> Option<NodeName> {
+        self.own_node.clone().filter(|own| hand_over::is_due(&self.saved(), own))
+    }
+
+    /// Removes the file, because the copies on the nodes will be newer.
+    pub(super) fn into_saved(self) -> SavedTask {
+        self.file.remove();
+        self.saved.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn saved(&self) -> MutexGuard<'_, SavedTask> {
@@ -235,7 +254,7 @@ impl Task for Journal<'_> {
     }
 
     fn wish(&self) -> BoxFuture<'_, Result<TaskControl>> {
-        ready(Ok(TaskControl::Continue))
+        ready(Ok(if self.node_to_leave().is_some() { TaskControl::Stop } else { TaskControl::Continue }))
     }
 
     fn is_confirmed<'a>(&'a self, _: &'a StepRecord) -> BoxFuture<'a, Result<bool>> {

@@ -132,12 +132,16 @@ pub(in crate::ccs) fn own_node(view: &View) -> Option<NodeName> {
     (view.node(&own.name)?.boot_id == own.boot_id).then_some(own.name)
 }
 
-/// A task that reboots its own machine would end there, with the node in standby.
+pub(in crate::ccs) fn own_node_of(nodes: &Nodes) -> Result<Option<NodeName>, CcsError> {
+    Ok(own_node(&block_on(async { Ok(nodes.view().await) })?))
+}
+
+/// A fencing test or a drill of its own machine would end there, without a result.
 pub(in crate::ccs) fn refuse_own_reboot(nodes: &Nodes, rebooted: &[NodeName]) -> Result<(), CcsError> {
     if rebooted.is_empty() {
         return Ok(());
     }
-    let own = own_node(&block_on(async { Ok(nodes.view().await) })?).filter(|own| rebooted.contains(own));
+    let own = own_node_of(nodes)?.filter(|own| rebooted.contains(own));
     own.map_or(Ok(()), |own| {
         Err(CcsError::new(format!(
             "this command runs on {own}, and would end when {own} reboots; nothing was changed.\n\

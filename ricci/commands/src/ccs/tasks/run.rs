@@ -5,13 +5,14 @@ use std::os::unix::fs::MetadataExt as _;
 use calls::tasks::{Progress, TaskCopy};
 use model::conf::edit::{Edit, apply_all};
 use model::conf::{Document, load_view};
+use model::ids::NodeName;
 use procedures::drills::{DrillRecord, DrillResult};
 use procedures::{Cluster, NoteKey, Plan, RunOutcome, SavedTask, Task as _};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::journal::{Journal, TaskFile};
 use super::list::{self, UnfinishedTask};
-use super::progress;
+use super::{hand_over, progress};
 use crate::ccs::command_line::options::Options;
 use crate::ccs::connection::cluster::Nodes;
 use crate::ccs::connection::remote::{NodeConnection, ask_password, block_on, runtime};
@@ -51,7 +52,7 @@ pub(in crate::ccs) fn start(
     }
     let file = TaskFile::lock(&uuid::Uuid::new_v4().simple().to_string()[..12])?;
     let saved = SavedTask::new(plan.clone(), nodes.addresses(), clock::now());
-    run(&plan, nodes, &Journal::new(file, saved, nodes, options, secret))
+    run(&plan, nodes, Journal::new(file, saved, nodes, options, secret))
 }
 
 /// The stop of a service ends the programs that use its folder, and that could be this one.
@@ -80,13 +81,15 @@ pub(in crate::ccs) fn retry(options: &Options, host: NodeConnection, id: &str) -
     let file = TaskFile::lock(id)?;
     let UnfinishedTask { saved, mut nodes, .. } = list::find(options, host, id, file.read()?)?.stopped()?;
     let plan = saved.plan.clone();
-    list::refuse_own_reboot(&nodes, &list::still_rebooted(&saved))?;
+    if !matches!(plan, Plan::Maintenance(_)) {
+        list::refuse_own_reboot(&nodes, &list::still_rebooted(&saved))?;
+    }
     let mut secret = None;
     if let Plan::Storage(storage) = &plan {
         nodes.uses_draft = true;
         secret = chap_password(&storage.plan)?;
     }
-    outside_directory(|| run(&plan, &nodes, &Journal::new(file, saved, &nodes, options, secret)))
+    outside_directory(|| run(&plan, &nodes, Journal::new(file, saved, &nodes, options, secret)))
 }
 
 /// `--canceltask`: stops a task that runs or waits, as Ctrl-C does, or ends one that has stopped.
@@ -144,7 +147,42 @@ async fn interruption() {
     }
 }
 
-fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, CcsError> {
+fn run(plan: &Plan, nodes: &Nodes, journal: Journal<'_>) -> Result<String, CcsError> {
+    let own_node = if matches!(plan, Plan::Maintenance(_)) { list::own_node_of(nodes)? } else { None };
+    let journal = journal.on_node(own_node);
+    if journal.node_to_leave().is_none()
+        && let Some(closing) = run_here(plan, nodes, &journal)?
+    {
+        return Ok(closing);
+    }
+    match journal.node_to_leave() {
+        Some(own) => run_elsewhere(nodes, journal, &own),
+        None => Err(CcsError::new("interrupted")),
+    }
+}
+
+fn run_elsewhere(nodes: &Nodes, journal: Journal<'_>, own: &NodeName) -> Result<String, CcsError> {
+    block_on(journal.share(Progress::Interrupted))?;
+    let id = journal.id().to_owned();
+    let saved = journal.into_saved();
+    let successor = block_on(hand_over::start_elsewhere(nodes, &id, &saved, own)).map_err(|error| {
+        CcsError::new(format!(
+            "this command would end when {own} reboots, and no other node can continue the task ({}).\n\
+             To continue, run on another machine: ccs -h {own} --retry {id}",
+            error.text
+        ))
+    })?;
+    console::print(&hand_over::announcement(&id, own, &successor));
+    runtime()?.block_on(async {
+        tokio::select! {
+            () = interruption() => Err(CcsError::new(format!("the task {id} continues on {successor}"))),
+            end = Box::pin(hand_over::follow(nodes, &id, saved, &successor)) => Ok(end.map(|()| String::new())?),
+        }
+    })
+}
+
+/// `None`: the task has stopped before the turn of this node.
+fn run_here(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<Option<String>, CcsError> {
     let procedure = plan.procedure();
     block_on(journal.share(Progress::Running))?;
     let end = runtime()?.block_on(async {
@@ -159,6 +197,9 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, CcsE
             never = progress::name_long_steps(journal) => match never {},
         }
     });
+    if matches!(end, Some(Ok(RunOutcome::Stopped))) {
+        return Ok(None);
+    }
     let (is_interrupted, mut undone) =
         (!matches!(end, Some(Ok(RunOutcome::Done | RunOutcome::Failed(_)) | Err(_))), Ok(()));
     if is_interrupted {
@@ -174,7 +215,7 @@ fn run(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, CcsE
     let mut lines = match end {
         Some(Ok(RunOutcome::Done)) => {
             journal.file.remove();
-            return closing(plan, nodes, journal);
+            return closing(plan, nodes, journal).map(Some);
         }
         Some(Ok(RunOutcome::Failed(failures))) if !journal.has_begun() => {
             journal.file.remove();

@@ -31,7 +31,7 @@ pub(super) const TASKS: Topic = Topic {
             .then("[update] [reboot] [OPTIONS]")
             .about(
                 "Services move away first. update upgrades the packages. \
-                 The command does not reboot the machine on which it runs.",
+                 Before the machine of the command reboots, another node continues the task.",
             )
             .keys(Keys::Only(&[ROLLINGMAINTENANCE]))
             .examples(&["ccs -h node1 --rollingmaintenance update reboot"]),
