@@ -13,6 +13,7 @@ use model::sentence::Sentence;
 use model::status::{Answer, Fact, FenceDeviceRun, Outcome, Request, TargetStatus};
 use serde::{Deserialize, Serialize};
 
+use crate::addresses::{AddressJob, HolderClaim, ProbeId, ProbeResult};
 use crate::database::{Job, JobId, Observation, SavedRoster};
 use crate::message::Message;
 use crate::types::{
@@ -92,6 +93,10 @@ pub enum Event {
     /// This node reached or lost a connectivity target, or has new response times. `silent`: no target responded to
     /// the last check, although none may count as lost yet.
     TargetsSeen { targets: Vec<TargetStatus>, silent: bool },
+    /// The answer to `AddressTask::Probe`.
+    AddressesProbed { service: ServiceName, id: ProbeId, result: ProbeResult },
+    /// Another node of this cluster has sent a claim with a valid signature.
+    ClaimHeard { claim: HolderClaim },
     /// What `Action::SaveRoster` has saved on this node. One event per database, before `Booted`.
     RosterLoaded { database: String, saved: SavedRoster },
     /// The driver has carried out the oldest unanswered `Action::SaveRoster` of the database, or failed to.
@@ -217,6 +222,8 @@ pub enum Action {
     /// Query the node itself: has its last daemon left cleanly, in its present boot, and has none started since?
     /// Answered by `LeaveQueried`.
     QueryLeave { node: NodeId, query: u64 },
+    /// Probe, claim, announce or remove the addresses of a service without fencing.
+    Addresses(Box<AddressJob>),
     /// Feed the watchdog no longer than this, also in later daemons, and never disarm it: the other members rely on the
     /// reset. `None`: they no longer do.
     FeedWatchdog { until: Option<Time> },

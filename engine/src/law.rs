@@ -123,7 +123,7 @@ fn one_owner(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'_>) -> Re
 }
 
 /// Law 2: nothing starts while a lost node is not fenced; and only lost nodes are fenced. A watchdog has fenced a node
-/// only if the node reported it armed, and the whole wait is over.
+/// only if the node reported it armed, and the whole wait is over. The exception is `probed_instead`.
 fn lost_members_first(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
     if let Proposal::Decide(_, DecisionMessage { decision: Decision::Reset { victim, waited_ms }, .. }) = proposal {
         let is_victim = state.lost.get(victim).is_some_and(|lost| lost.victim);
@@ -141,6 +141,9 @@ fn lost_members_first(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'
     {
         return unlawful(2, format!("node ID {node} has joined since its leave, or is being fenced"));
     }
+    if let Some(verdict) = probed_instead(state, conf, proposal) {
+        return verdict;
+    }
     // A migrating service always has a live owner.
     let migrates = matches!(proposal, Proposal::Decide(_, DecisionMessage { decision: Decision::Migrate { .. }, .. }));
     if !migrates
@@ -150,6 +153,30 @@ fn lost_members_first(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'
         return unlawful(2, format!("node ID {lost} stopped responding and is not fenced yet"));
     }
     Ok(())
+}
+
+/// Law 2 for `require_fencing="0"`: such a service is taken from a lost owner, or starts beside a lost node, only after
+/// its next node has probed the addresses. `None`: the proposal is about something else.
+fn probed_instead(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'_>) -> Option<Result<(), LawViolation>> {
+    let Proposal::Decide(_, DecisionMessage { decision, .. }) = proposal else { return None };
+    let (service, on) = match decision {
+        Decision::TakeOver { service, .. } if !conf.skips_fencing(service) => {
+            return Some(unlawful(2, "the service needs fencing"));
+        }
+        Decision::TakeOver { service, on, .. } => (service, *on),
+        Decision::Start { service, on, .. } if conf.skips_fencing(service) => (service, *on),
+        // An address never overlaps.
+        Decision::Prepare { service, .. } if conf.skips_fencing(service) => return Some(Ok(())),
+        _ => return None,
+    };
+    let record = state.services.get(service)?;
+    let is_owner_lost = record.owner.is_some_and(|owner| state.lost.contains_key(&owner));
+    if matches!(decision, Decision::TakeOver { .. }) && !is_owner_lost {
+        return Some(unlawful(2, "the owner of the service is not lost"));
+    }
+    // A service that failed to stop starts again where it still is.
+    let obstacle = state.address_obstacle(record, on).filter(|_| record.owner != Some(on));
+    Some(obstacle.map_or(Ok(()), |obstacle| unlawful(2, obstacle.reason(conf).text())))
 }
 
 /// Law 3: a member that sends a goodbye owns no services.
@@ -198,14 +225,17 @@ fn joiner_holds_no_truth(state: &ReplicatedState, _: &Conf, proposal: Proposal<'
 }
 
 /// Law 6: a decision belongs to the history in which it was made, and only the coordinator of that history makes
-/// decisions.
-fn one_history(state: &ReplicatedState, _: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
+/// decisions. A node that has started alone decides only about services without fencing.
+fn one_history(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'_>) -> Result<(), LawViolation> {
     let Proposal::Decide(from, decide) = proposal else { return Ok(()) };
     if decide.branch != state.branch {
         return unlawful(6, "it was made before the membership changed, or on the other side of a partition");
     }
     if !state.members.get(&from).is_some_and(|member| member.has_state) {
         return unlawful(6, format!("node ID {from} does not have the cluster state"));
+    }
+    if state.is_alone && !decide.decision.service().is_some_and(|service| conf.starts_without_fencing(service)) {
+        return unlawful(6, "the node has no quorum");
     }
     Ok(())
 }

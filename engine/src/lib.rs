@@ -7,7 +7,7 @@
 //!
 //! | layer | what it holds |
 //! |---|---|
-//! | `types`, `hash`, `database` | small shared types; jobs and rosters of databases |
+//! | `addresses`, `types`, `hash`, `database` | probes and claims; small shared types; jobs and rosters of databases |
 //! | `state` | the state that all members share, and its queries |
 //! | `event`, `message` | what goes in and out: events and actions, messages between members |
 //! | `fold`, `law` | how a delivered message changes the state; what no decision may break |
@@ -17,6 +17,7 @@
 //! | `report` | status, explanations, predictions |
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
+pub mod addresses;
 pub mod database;
 mod engine;
 mod event;
@@ -57,7 +58,8 @@ pub use state::power_off::PowerOff;
 pub use state::record::{ActiveRequest, ServiceRecord};
 pub use state::replicated::{ConfConflict, Member, Offer, ReplicatedState, RequestRecord, StoredConf};
 pub use state::services::Services;
+pub use state::without_fencing::{AddressObstacle, AddressReport, OutsideHolder, ProbeVerdict};
 pub use types::{
     AfterStop, Branch, ChangeId, Claim, ConfText, Doubt, DoubtCause, Doubts, GuestPower, Incarnation, Intent, Intents,
-    MethodAttempt, MethodFinding, Proof, Proofs, ViewTag, WatchdogDevice,
+    MethodAttempt, MethodFinding, NodeLink, NodeLinks, Proof, Proofs, ViewTag, WatchdogDevice,
 };

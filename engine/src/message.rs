@@ -18,6 +18,7 @@ use crate::state::databases::replication::CopyReport;
 use crate::state::fencing::watchdogs::WatchdogPromise;
 use crate::state::removed_resources::Leftover;
 use crate::state::replicated::ReplicatedState;
+use crate::state::without_fencing::AddressReport;
 use crate::types::{
     AfterStop, Branch, ChangeId, Claim, ConfText, GuestPower, Incarnation, Intents, MethodAttempt, MethodFinding,
     ViewTag,
@@ -41,8 +42,14 @@ pub enum Message {
     /// which services it runs.
     Hello(Box<Hello>),
     /// Sent by the lowest node when all nodes in the group have no state and are quorate: the state is built from the
-    /// hellos with these nonces.
-    Found { at: Time, view: ViewTag, members: BTreeMap<NodeId, u64> },
+    /// hellos with these nonces. `is_alone`: without quorum, see `ReplicatedState::is_alone`.
+    Found {
+        at: Time,
+        view: ViewTag,
+        members: BTreeMap<NodeId, u64>,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_alone: bool,
+    },
     /// The state for one joining node, as of the delivery of its hello.
     Snapshot { to: NodeId, nonce: u64, view: ViewTag, state: Box<ReplicatedState> },
     /// A piece of a snapshot that is too long for one message: a part of the JSON text.
@@ -95,6 +102,10 @@ pub enum Message {
     Attribute { incarnation: Incarnation, id: Option<ChangeId>, change: AttributeChange },
     /// Between the drivers, in order with the attributes. The engine ignores it.
     Replica(Box<ReplicaMessage>),
+    /// What the sender has found out about the addresses of a service without fencing.
+    Addresses { incarnation: Incarnation, service: ServiceName, epoch: Epoch, report: AddressReport },
+    /// The owner has given up the addresses of a service, because `to` holds them with a better claim.
+    Yielded { at: Time, incarnation: Incarnation, service: ServiceName, to: NodeId, generation: u64 },
     /// The service network of the sender works again.
     LinkRestored { at: Time },
     /// The node cannot join, because its release lacks a feature that the cluster uses. Released daemons cannot decode
@@ -204,6 +215,9 @@ pub struct Partition {
     pub conf_version: ConfVersion,
     pub conf_digest: ConfDigest,
     pub intents_changed: u64,
+    /// The sum of the generations of its services without fencing. It grows with each take-over.
+    #[serde(default)]
+    pub generations: u64,
 }
 
 /// What happened during a split, as found by a node of the side whose history has ended.
@@ -267,6 +281,9 @@ pub enum Decision {
     /// The service has no owner and gets none: its state becomes `stopped` or `disabled`, or `started` if it consists
     /// of copies.
     Settle { service: ServiceName, epoch: Epoch, state: ServiceState },
+    /// The lost owner of a service without fencing is no longer its owner, because `on` has probed its addresses and
+    /// could start it.
+    TakeOver { service: ServiceName, epoch: Epoch, on: NodeId },
     /// `by` fences `victim` with the method of this index. This marks the node for fencing if it was not yet.
     Fence { victim: NodeId, by: NodeId, method: u32, attempt: u32 },
     /// The node must be fenced, but cluster.conf contains no fence method for it.
@@ -399,12 +416,34 @@ pub enum DecodeError {
 }
 
 impl Decision {
+    /// The service that it is about.
+    pub(crate) fn service(&self) -> Option<&ServiceName> {
+        match self {
+            Self::Start { service, .. }
+            | Self::Stop { service, .. }
+            | Self::Migrate { service, .. }
+            | Self::Prepare { service, .. }
+            | Self::Roster { service, .. }
+            | Self::Decline { service, .. }
+            | Self::Stable { service, .. }
+            | Self::Settle { service, .. }
+            | Self::TakeOver { service, .. } => Some(service),
+            Self::Fence { .. }
+            | Self::Unfenceable { .. }
+            | Self::Reset { .. }
+            | Self::Assume { .. }
+            | Self::LeftCleanly { .. }
+            | Self::Switch { .. } => None,
+        }
+    }
+
     /// The feature that every member needs for this decision.
     pub(crate) fn feature(&self) -> Option<Feature> {
         match self {
             Self::Roster { .. } => Some(Feature::Databases),
             Self::Prepare { .. } => Some(Feature::PreparedMove),
             Self::Reset { .. } => Some(Feature::Watchdog),
+            Self::TakeOver { .. } => Some(Feature::WithoutFencing),
             Self::Stable { .. } => Some(Feature::RecoveryPauses),
             Self::LeftCleanly { .. } => Some(Feature::CleanLeaves),
             Self::Migrate { .. } | Self::Decline { .. } => Some(Feature::Migration),
@@ -429,6 +468,7 @@ impl Message {
         Some(match self {
             Self::UpgradeRequired { .. } => Feature::UpgradeRequired,
             Self::MethodFinding { .. } => Feature::FenceDoubts,
+            Self::Addresses { .. } | Self::Yielded { .. } => Feature::WithoutFencing,
             Self::LinkRestored { .. } => Feature::StartRetry,
             Self::StopCluster { .. } => Feature::ClusterStop,
             Self::FencingByHand { .. } | Self::FencedByHand { .. } => Feature::FenceByHand,

@@ -8,6 +8,8 @@ use model::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, ServiceName,
 use model::status::FenceVerdict;
 use serde::{Deserialize, Serialize};
 
+use crate::addresses::HardwareAddress;
+
 /// Identifies one run of a daemon; chosen at random by the driver at start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -58,6 +60,9 @@ pub struct Intents {
     /// What agents have set for good.
     #[serde(default, skip_serializing_if = "PersistentAttributes::is_empty")]
     pub attributes: PersistentAttributes,
+    /// For each service without fencing, by instance. A node that boots alone cannot find them out.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub links: BTreeMap<ServiceName, NodeLinks>,
     /// The members that were powered off together. Only the next formation of the cluster uses them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub powered_off: BTreeSet<NodeId>,
@@ -71,6 +76,18 @@ pub struct Intent {
     /// Enabled manually despite `autostart="0"`. The service has run before, so it is not disabled again when the
     /// cluster next forms.
     pub enabled: bool,
+}
+
+pub type NodeLinks = BTreeMap<NodeId, NodeLink>;
+
+/// A node on the links of a service's addresses.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeLink {
+    /// Only answers from these count as the node's: a router with proxy ARP answers for everybody.
+    pub hardware: BTreeSet<HardwareAddress>,
+    /// Whether it got the answers of the owner while both were members. `None`: it has not tried.
+    pub hears_owner: Option<bool>,
 }
 
 /// Keyed by node and method name.

@@ -22,7 +22,7 @@ impl Engine {
     /// `None`: this node does not make decisions now.
     fn plan(&mut self, now: Time) -> Option<Plan> {
         let joined = self.joined.as_ref()?;
-        if joined.state.coordinator() != Some(self.me) || !self.is_quorate() {
+        if joined.state.coordinator() != Some(self.me) || !self.may_decide() {
             return None;
         }
         // Two histories in one quorate group would both make decisions.
@@ -116,6 +116,7 @@ fn outdated(state: &ReplicatedState, conf: &Conf, decide: &DecisionMessage) -> O
         | Decision::Decline { service, epoch, .. }
         | Decision::Stable { service, epoch }
         | Decision::Roster { service, epoch, .. }
+        | Decision::TakeOver { service, epoch, .. }
         | Decision::Settle { service, epoch, .. } => match state.services.get(service) {
             None => Some(format!("{service} does not exist")),
             Some(record) if record.epoch != *epoch => Some(format!("{service} has changed since")),

@@ -15,6 +15,7 @@ mod outbox;
 mod renames;
 mod requests;
 mod watchdog;
+mod without_fencing;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,6 +31,7 @@ use model::status::{Fact, FactKind, FactSeverity, Outcome, Request, Subject};
 use self::membership::progress::{DaemonPhase, JoinProgress, LeaveProgress};
 use self::membership::ring::{QuorumRecord, QuorumReport, Ring};
 use self::watchdog::timers::{Countdown, GuestQuery, Lease};
+use self::without_fencing::AddressWatches;
 use crate::engine::conditions::Conditions;
 use crate::engine::outbox::Outbox;
 use crate::event::{Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, RebootReason};
@@ -94,6 +96,7 @@ pub struct Engine {
     view_at: Time,
     pub(crate) runner: Runner,
     databases: Databases,
+    addresses: AddressWatches,
     outbox: Outbox,
     /// Set before this node had the state.
     unsent_attributes: Vec<AttributeChange>,
@@ -172,6 +175,7 @@ impl Engine {
             view_at: Time(0),
             runner: Runner::default(),
             databases: Databases::default(),
+            addresses: AddressWatches::default(),
             outbox: Outbox::default(),
             unsent_attributes: Vec::new(),
             losses: BTreeMap::new(),
@@ -252,6 +256,8 @@ impl Engine {
             self.by_hand_latest(),
             self.databases.next_timeout(),
             self.outbox.next_timeout(),
+            self.addresses.next_timeout(),
+            self.start_alone_at().filter(|at| *at > now),
             self.lease.next_round,
             self.guest_queries.values().filter_map(|query| query.next_at).min(),
         ]
@@ -347,7 +353,12 @@ impl Engine {
                 }
                 self.send_reports(now, reports, out);
             }
-            Event::ServiceLinkChanged { works } => self.handle_service_link(now, works, out),
+            Event::ServiceLinkChanged { works } => {
+                self.addresses.probe_soon(now);
+                self.handle_service_link(now, works, out);
+            }
+            Event::AddressesProbed { service, id, result } => self.handle_probed(now, &service, id, result, out),
+            Event::ClaimHeard { claim } => self.handle_claim(now, claim, out),
             Event::TargetsSeen { targets, silent } => self.connectivity.take_in(targets, silent),
             Event::LeaveRequested => self.departure.leave(),
             Event::ClusterStopRequested { powers_off } => self.request_cluster_stop(now, powers_off, out),
@@ -387,6 +398,7 @@ impl Engine {
         joined: &[GroupMember],
         out: &mut EngineOutput,
     ) {
+        self.end_being_alone(now, true, out);
         // One ring change can cause two of these events; at the second one, the ring is already outdated.
         if !self.ring.stale {
             self.quorate.was_quorate = self.had_quorum_in_ring();
@@ -454,7 +466,7 @@ impl Engine {
             self.runner.rename(&state.renamed);
             self.outbox.rename(&state.renamed);
         }
-        let intents = (state.intents_changed != intents_before).then(|| state.intents(conf));
+        let intents = (state.intents_changed != intents_before && !state.is_alone).then(|| state.intents(conf));
         if has_switched {
             let reload_corosync = state.coordinator() == Some(self.me);
             let (text, conf) = (state.conf.clone(), Arc::clone(conf));
@@ -597,6 +609,16 @@ impl Engine {
             Message::GuestReport(report) => {
                 self.fold(out, |state, conf, folded| state.fold_guest_report(conf, from, &report, folded))
             }
+            Message::Addresses { incarnation, service, epoch, report } => self.fold(out, |state, conf, folded| {
+                if state.members.get(&from).is_some_and(|member| member.incarnation == incarnation) {
+                    state.fold_addresses(conf, from, (&service, epoch), &report, folded);
+                }
+            }),
+            Message::Yielded { at, incarnation, service, to, generation } => self.fold(out, |state, conf, folded| {
+                if state.members.get(&from).is_some_and(|member| member.incarnation == incarnation) {
+                    state.fold_yielded(at, conf, (from, &service), (to, generation), folded);
+                }
+            }),
             Message::LinkRestored { at } => self.fold(out, |state, _, _| {
                 if state.members.contains_key(&from) {
                     state.retry_now(at);
@@ -628,6 +650,7 @@ impl Engine {
 
     fn react(&mut self, now: Time, out: &mut EngineOutput) {
         self.joining.histories_open &= !self.view.iter().all(|member| self.joining.hellos.contains_key(&member.node));
+        self.end_being_alone(now, false, out);
         self.tell_quorum(now, out);
         if self.joined.as_ref().is_some_and(|joined| !joined.state.members.contains_key(&self.me)) {
             // The node was marked for fencing while it is alive. If the nodes that should fence it fail first, no
@@ -649,6 +672,7 @@ impl Engine {
         self.send_findings(now, out);
         self.follow_databases(now, out);
         self.follow_state(now, out);
+        self.follow_addresses(now, out);
         self.remember_losses(now);
         self.query_guests(now, out);
         self.query_leaves(now, out);
@@ -681,7 +705,10 @@ impl Engine {
         self.outbox.due(now).for_each(|service| self.runner.note(service));
         let mut reports = Vec::new();
         let state = self.joined.as_ref().map(|joined| (&joined.state, &*joined.conf));
-        let grants = Grants { state, me: self.me, quorum, changed: changed.as_ref() };
+        // The law keeps a node that is alone from starting any service that needs quorum.
+        let may_start = if self.is_alone() { LocalQuorum::Yes } else { quorum };
+        let lone_conf = self.disk_conf.as_deref().filter(|_| state.is_none() && self.lone_conf().is_some());
+        let grants = Grants { state, me: self.me, quorum: may_start, lone_conf, changed: changed.as_ref() };
         self.runner.reconcile(now, grants, &mut out.actions, &mut reports);
         self.follow_fencing(now, quorum, out);
         self.send_reports(now, reports, out);

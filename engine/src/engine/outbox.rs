@@ -27,6 +27,7 @@ enum Topic {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Aspect {
+    Addresses,
     Copy,
     Preparation,
     Parts,
@@ -110,6 +111,7 @@ fn topic(message: &Message) -> Option<Topic> {
     Some(match message {
         Message::Ready { .. } => Topic::Ready,
         Message::Copy { service, .. } => Topic::Service(service.clone(), Aspect::Copy),
+        Message::Addresses { service, .. } => Topic::Service(service.clone(), Aspect::Addresses),
         Message::Cleared { service, .. } => Topic::Service(service.clone(), Aspect::Leftovers),
         Message::Report(report) => match report.outcome {
             ReportOutcome::Started | ReportOutcome::StartFailed { .. } => {

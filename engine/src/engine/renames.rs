@@ -13,7 +13,11 @@ use crate::types::Claim;
 pub(super) fn update_report(renames: &Renames, message: &mut Message) {
     match message {
         Message::Report(report) => renames::follow(renames, &mut report.service),
-        Message::Progress { service, .. } | Message::Copy { service, .. } | Message::Cleared { service, .. } => {
+        Message::Progress { service, .. }
+        | Message::Addresses { service, .. }
+        | Message::Yielded { service, .. }
+        | Message::Copy { service, .. }
+        | Message::Cleared { service, .. } => {
             renames::follow(renames, service);
         }
         _ => {}

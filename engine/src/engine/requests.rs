@@ -35,7 +35,9 @@ impl Engine {
                 ResultCode::TryAgain,
                 sentence!("this node has not joined the cluster yet; try again, or use another node"),
             ));
-        } else if here == LocalQuorum::No && !matches!(request.command, Command::AcknowledgeFence { .. }) {
+        } else if self.is_alone()
+            || (here == LocalQuorum::No && !matches!(request.command, Command::AcknowledgeFence { .. }))
+        {
             out.actions.push(no(ResultCode::NeedsQuorum, sentence!("this partition has no quorum; see clustat")));
         } else if let Some(service) = request.command.service().filter(|_| is_about_database(&request.command))
             && self.conf().is_some_and(|conf| conf.services_with_database().is_empty())
@@ -97,6 +99,7 @@ impl Engine {
             let refusals = [
                 ("release-too-old", joined.state.too_old_member(next)),
                 ("fencing-pending", self.outlasts_wait(next)),
+                ("fencing-pending", joined.state.changes_unfenced_service(&joined.conf, next)),
                 ("quorum-lost", self.costs_quorum(next)),
                 ("name-in-use", joined.state.blocked_rename(next, &joined.conf)),
             ];

@@ -93,6 +93,7 @@ impl ReplicatedState {
         }
         self.watchdogs.retain(|id, _| watchdog_method(conf, *id).is_some());
         self.forget_changed_methods(before, conf);
+        self.forget_unused_addresses(conf);
         self.standby.retain(|id| conf.node_by_id(*id).is_some());
         self.attributes.retain_nodes(|name| conf.node(name).is_some());
         self.note_narrowed_domains(before, conf);

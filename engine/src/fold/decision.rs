@@ -55,6 +55,9 @@ impl ReplicatedState {
             Decision::Settle { service, state, .. } => {
                 self.step(at, conf, service, folded, |record, step| record.settle(step, *state, reason));
             }
+            Decision::TakeOver { service, on, .. } => {
+                self.step(at, conf, service, folded, |record, step| record.replace_lost_owner(step, *on, reason));
+            }
             Decision::Roster { service, change, .. } => self.fold_roster((at, conf, service), change, folded),
             Decision::Stable { service, .. } => self.step(at, conf, service, folded, ServiceRecord::confirm_stable),
             Decision::Decline { service, .. } => self.fold_decline(at, conf, service, folded),
@@ -66,6 +69,9 @@ impl ReplicatedState {
                 lost.victim = true;
                 lost.unfenceable = true;
                 lost.conf_version = self.conf.version;
+                if !conf.needs_fencing() {
+                    return;
+                }
                 let name = node_name(conf, *victim);
                 let text = sentence!(
                     "cannot fence {name}: it has no fence method. Make sure that it is off, then run: fence_ack_manual {name}",

@@ -31,7 +31,7 @@ impl ReplicatedState {
         at: Time,
         conf: &Conf,
         conf_text: ConfText,
-        view: ViewTag,
+        (view, is_alone): (ViewTag, bool),
         hellos: &BTreeMap<NodeId, Hello>,
         folded: &mut FoldEffects,
     ) -> Self {
@@ -65,12 +65,17 @@ impl ReplicatedState {
             doubts: BTreeMap::new(),
             attributes: Attributes::default(),
             conf_conflict: None,
+            is_alone,
             power_off: PowerOff::default(),
             requests: Vec::new(),
         };
         for service in &conf.services {
             let intent = intents.services.get(&service.name).copied().unwrap_or_default();
-            state.services.add(&service.name, ServiceRecord::with_intent(intent));
+            let mut record = ServiceRecord::with_intent(intent);
+            if service.skips_fencing {
+                record.addresses.links = intents.links.get(service.instance()).cloned().unwrap_or_default();
+            }
+            state.services.add(&service.name, record);
         }
         for (&id, hello) in hellos.iter().filter(|(id, _)| conf.node_by_id(**id).is_some()) {
             state.members.insert(id, Member::from_hello(hello, true));
@@ -84,24 +89,23 @@ impl ReplicatedState {
         for node in conf.nodes.iter().filter(|node| !state.members.contains_key(&node.id)) {
             state.lost.insert(node.id, LostNode::new(None, true, Some(at), state.conf.version));
         }
-        state.adopt_running(at, conf, |_, _| true, folded);
+        state.adopt_running(at, conf, |_, name, _| !is_alone || conf.skips_fencing(name), folded);
         state.match_databases(conf);
         if state.supports(Feature::LostRosters) {
             state.expect_rosters(conf, &conf.nodes.iter().map(|node| node.id).collect());
         }
         state.branch = next_branch(Branch(state.history), view, &state.members);
-        folded.fact(
-            at,
-            Subject::Cluster,
-            FactSeverity::Info,
-            FactKind::ClusterFormed,
-            sentence!(
-                "Cluster {cluster} formed by {nodes}",
-                cluster = conf.name,
-                nodes = names(conf, state.members.keys().copied())
-            ),
-            None,
-        );
+        let nodes = names(conf, state.members.keys().copied());
+        let (severity, text) = if is_alone {
+            let text = sentence!(
+                "{node} is alone and has no quorum; it runs only the services that need no fencing",
+                node = nodes
+            );
+            (FactSeverity::Warning, text)
+        } else {
+            (FactSeverity::Info, sentence!("Cluster {cluster} formed by {nodes}", cluster = conf.name, nodes))
+        };
+        folded.fact(at, Subject::Cluster, severity, FactKind::ClusterFormed, text, None);
         state.await_powered_off(at, conf, &intents.powered_off, folded);
         state
     }
@@ -112,7 +116,7 @@ impl ReplicatedState {
         &mut self,
         at: Time,
         conf: &Conf,
-        may_stay: impl Fn(NodeId, &ServiceRecord) -> bool,
+        may_stay: impl Fn(NodeId, &ServiceName, &ServiceRecord) -> bool,
         folded: &mut FoldEffects,
     ) {
         let mut claimants: BTreeMap<ServiceName, Vec<(NodeId, Claim)>> = BTreeMap::new();
@@ -121,11 +125,16 @@ impl ReplicatedState {
                 claimants.entry(service.clone()).or_default().push((id, claim));
             }
         }
-        for (service, who) in claimants {
+        for (service, mut who) in claimants {
+            // Two nodes that have started alone are ranked by their IDs, as in their claims.
+            if conf.skips_fencing(&service) {
+                who.retain(|(_, claim)| *claim == Claim::Full);
+                who.truncate(1);
+            }
             let [(node, Claim::Full)] = who[..] else { continue };
             let record = self.services.get_mut(&service).filter(|record| record.state != ServiceState::Disabled);
             let record = record.filter(|_| !conf.services_with_copies().contains(&service));
-            let record = record.filter(|record| record.owner.is_none() && may_stay(node, record));
+            let record = record.filter(|record| record.owner.is_none() && may_stay(node, &service, record));
             let Some(mut record) = record else { continue };
             record.take_over(at, conf, node);
             folded.fact(
@@ -170,8 +179,14 @@ impl ReplicatedState {
                     folded.fact(at, Subject::Node(name), FactSeverity::Info, FactKind::NodeLeft, text, None);
                     continue;
                 }
-                let text =
-                    sentence!("{name} stopped responding; its services will be recovered once it is fenced", name);
+                let text = if !conf.needs_fencing() {
+                    sentence!(
+                        "{name} stopped responding; its services fail over unless it still answers for them",
+                        name
+                    )
+                } else {
+                    sentence!("{name} stopped responding; its services will be recovered once it is fenced", name)
+                };
                 folded.fact(at, Subject::Node(name), FactSeverity::Error, FactKind::NodeLost, text, None);
             }
         }
@@ -183,6 +198,7 @@ impl ReplicatedState {
         if !left.is_empty() {
             self.interrupt_offer(conf, left, folded);
             self.note_database_losses(conf);
+            self.forget_verdicts();
             self.unpark();
         }
         self.branch = next_branch(self.branch, view, &self.members);
@@ -316,6 +332,11 @@ impl ReplicatedState {
         self.members.insert(from, member);
         if let Some(rejoin) = rejoin {
             self.fold_rejoin(conf, (from, hello), rejoin, is_unseen, folded);
+        }
+        if self.supports(Feature::WithoutFencing) {
+            self.note_returned_holder(conf, from, hello, folded);
+        } else {
+            self.forget_reasons(Feature::WithoutFencing);
         }
         if !self.supports(Feature::MergedHalves) {
             self.forget_splits();
@@ -586,6 +607,7 @@ fn feature_of(reason: &Reason) -> Option<Feature> {
         | Reason::Excluded { .. }
         | Reason::After { .. } => Some(Feature::PlacementRules),
         Reason::Placed { placement: Placement::Promotion, .. } | Reason::Demoted { .. } => Some(Feature::Promotion),
+        Reason::WithoutFencing { .. } => Some(Feature::WithoutFencing),
         Reason::Placed { because, .. } => feature_of(because),
         Reason::Database { why } if why.has_no_data() => Some(Feature::DataIdentity),
         Reason::Database { .. } => Some(Feature::Databases),
@@ -628,8 +650,14 @@ mod tests {
         for (protocol, is_kept) in [(8, true), (7, false)] {
             let (conf, folded) = (model::conf::load_view(CONF).unwrap(), &mut FoldEffects::default());
             let text = ConfText { version: conf.version, digest: model::conf::digest(CONF), text: CONF.into() };
-            let mut state =
-                ReplicatedState::found(Time(0), &conf, text, ViewTag(0), &[(NodeId(1), hello(8))].into(), folded);
+            let mut state = ReplicatedState::found(
+                Time(0),
+                &conf,
+                text,
+                (ViewTag(0), false),
+                &[(NodeId(1), hello(8))].into(),
+                folded,
+            );
             let service = ServiceName::parse("db");
             state.services.get_mut(&service).unwrap().reason = Reason::Database { why: DatabaseReason::NoCurrentCopy };
             let command = Command::AcceptLoss { service };

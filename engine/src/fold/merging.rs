@@ -3,7 +3,7 @@
 
 use model::conf::types::Conf;
 use model::feature::Feature;
-use model::ids::NodeId;
+use model::ids::{NodeId, ServiceName};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
 use model::status::{FactKind, FactSeverity, Reason, Subject};
@@ -28,8 +28,9 @@ impl ReplicatedState {
             self.note_split_brain(conf, node, hello, folded);
         } else if is_unseen {
             // A primary is chosen by the rosters, which this history has not compared yet.
-            let may_stay =
-                |on, record: &ServiceRecord| on == node && record.database.is_none() && record.order.is_none();
+            let may_stay = |on, _: &ServiceName, record: &ServiceRecord| {
+                on == node && record.database.is_none() && record.order.is_none()
+            };
             self.adopt_running(hello.at, conf, may_stay, folded);
         }
         if rejoin.has_conf_conflict {
@@ -56,15 +57,29 @@ impl ReplicatedState {
 
     /// Both sides may have written to the data of each service. The policy disables them all, and a person chooses.
     fn note_split_brain(&mut self, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut FoldEffects) {
-        let text = sentence!(
-            "{node} and the rest of the cluster confirmed each other off during a network split; all services are \
-             being disabled",
-            node = node_name(conf, node)
-        );
+        if !conf.needs_fencing() {
+            return;
+        }
+        let name = node_name(conf, node);
+        let text = if conf.services_without_fencing().next().is_some() {
+            sentence!(
+                "{node} and the rest of the cluster confirmed each other off during a network split; all services \
+                 that need fencing are being disabled",
+                node = name
+            )
+        } else {
+            sentence!(
+                "{node} and the rest of the cluster confirmed each other off during a network split; all services \
+                 are being disabled",
+                node = name
+            )
+        };
         let refusal = text.text();
         folded.fact(hello.at, Subject::Cluster, FactSeverity::Error, FactKind::IntentUnheard, text, None);
         // Copies run on all nodes anyway.
-        for name in self.services.select(|name, _| !conf.services_with_copies().contains(name)) {
+        for name in
+            self.services.select(|name, _| !conf.services_with_copies().contains(name) && !conf.skips_fencing(name))
+        {
             let Some(mut record) = self.services.get_mut(&name) else { continue };
             if !record.is_ordered_down() {
                 record.end_order(folded, ResultCode::Failure, None, refusal.clone());

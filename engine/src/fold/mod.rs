@@ -19,3 +19,4 @@ mod standby;
 pub(crate) mod step;
 mod targets;
 mod unheard;
+mod without_fencing;

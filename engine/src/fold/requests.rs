@@ -187,7 +187,7 @@ impl ReplicatedState {
         let lost: Vec<NodeName> = self.lost.keys().map(|&id| node_name(conf, id)).collect();
         // Services of a lost node are recovered.
         let runs = record.owner.is_some_and(|id| self.members.contains_key(&id));
-        match standing.admit_unfenced(command, &lost).filter(|_| runs) {
+        match standing.admit_unfenced(command, &lost).filter(|_| runs && !conf.skips_fencing(service)) {
             Some(obstacle) => refuse(obstacle.code, obstacle.text),
             None => handling,
         }

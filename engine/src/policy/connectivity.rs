@@ -30,6 +30,7 @@ impl ServiceView<'_> {
         }
         let mut soonest: Option<Time> = None;
         let mut ranked = rank(self.conf, service, self.record, self.eligible_nodes, load);
+        ranked.retain(|rank| !self.awaits_carrier(service, rank.node));
         // A move that is being prepared keeps its destination.
         ranked.sort_by_key(|rank| self.record.copies.next.is_none_or(|it| it.on != rank.node));
         for Rank { node, .. } in ranked {
@@ -68,6 +69,9 @@ impl ServiceView<'_> {
         load: &Load<'_>,
         now: Time,
     ) -> bool {
+        if self.awaits_carrier(service, node) {
+            return false;
+        }
         let Some(reachability) = load.reachability() else { return true };
         let (targets, rules) = (self.conf.targets_of(service), &self.conf.connectivity);
         if targets.is_empty() || !rules.moves_services {

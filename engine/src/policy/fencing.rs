@@ -148,7 +148,8 @@ fn head_start_ms(state: &ReplicatedState, conf: &Conf, local: &LocalInputs<'_>) 
     let votes =
         |nodes: &[NodeId]| -> u32 { nodes.iter().filter_map(|&id| conf.node_by_id(id)).map(|node| node.votes).sum() };
     let services = |nodes: &[NodeId]| {
-        state.services.values().filter(|record| record.owner.is_some_and(|owner| nodes.contains(&owner))).count()
+        let owners = state.services.values().filter_map(|record| state.owner_before_loss(record));
+        owners.filter(|owner| nodes.contains(owner)).count()
     };
     let is_off = |id: &NodeId| local.found_off.get(id).is_some_and(|at| local.now < at.plus_ms(FOUND_OFF_MS));
     if votes(&gone) != votes(&here) || gone.iter().all(is_off) {

@@ -19,6 +19,7 @@ mod retry;
 mod rules;
 pub(crate) mod services;
 mod standby;
+mod without_fencing;
 
 use model::conf::types::Conf;
 use model::status::Reason;
@@ -38,7 +39,9 @@ pub(crate) fn make_plan(
     agenda: &mut ServiceQueue,
 ) -> Plan {
     let mut plan = Plan::default();
-    plan_fencing(state, conf, local, &mut plan);
+    if !state.is_alone {
+        plan_fencing(state, conf, local, &mut plan);
+    }
     plan_switch(state, local, &mut plan);
     plan_services(state, conf, local, agenda, &mut plan);
     plan

@@ -9,6 +9,7 @@ use model::status::Reason;
 
 use crate::message::Decision;
 use crate::state::replicated::node_name;
+use crate::state::without_fencing::AddressObstacle;
 
 /// The next step of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub enum NextStep {
 pub enum Wait {
     /// Fencing, a lock, a dependency and the like.
     Obstacle(Reason),
+    /// For a service without fencing: a probe that allows a start.
+    Addresses(AddressObstacle),
     /// A node that can run it.
     Node,
     NextAttempt,
@@ -95,6 +98,7 @@ impl Wait {
         let name = |node: &NodeId| node_name(conf, *node);
         Some(match self {
             Self::Obstacle(_) | Self::Node | Self::NextAttempt => return None,
+            Self::Addresses(obstacle) => obstacle.reason(conf).sentence(),
             Self::Successor => sentence!("waiting for another node to have the data and images of the service"),
             Self::Upgrade => sentence!("a member runs an older release that does not support this; upgrade it first"),
             Self::Agents(node) => sentence!("waiting for the resource agents on {node}", node = name(node)),
@@ -136,7 +140,13 @@ impl NextStep {
         let Self::Wait(wait) = self else { return false };
         !matches!(
             wait,
-            Wait::Obstacle(_) | Wait::Node | Wait::NextAttempt | Wait::Successor | Wait::Upgrade | Wait::FitCopy(..)
+            Wait::Obstacle(_)
+                | Wait::Addresses(_)
+                | Wait::Node
+                | Wait::NextAttempt
+                | Wait::Successor
+                | Wait::Upgrade
+                | Wait::FitCopy(..)
         )
     }
 

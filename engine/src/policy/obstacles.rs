@@ -30,7 +30,7 @@ pub(crate) fn obstacle(
     if state.locked {
         return Some(Reason::Locked);
     }
-    if !state.lost.is_empty() {
+    if state.awaits_fencing(conf, name) {
         return Some(fencing_pending(state, conf));
     }
     let claimant = state.members.iter().find(|(_, member)| member.claims.contains_key(name));

@@ -28,6 +28,7 @@ impl PendingDecision {
             | Decision::Decline { service, epoch, .. }
             | Decision::Stable { service, epoch }
             | Decision::Roster { service, epoch, .. }
+            | Decision::TakeOver { service, epoch, .. }
             | Decision::Settle { service, epoch, .. } => Self::Service(service.clone(), *epoch),
             Decision::Fence { victim, attempt, .. } => Self::Fence(*victim, *attempt),
             Decision::Unfenceable { victim: node }

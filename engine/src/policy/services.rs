@@ -8,7 +8,7 @@ use model::feature::Feature;
 use model::ids::{NodeId, ServiceName, Time};
 use model::placement::level;
 use model::rhel6_text::ServiceState;
-use model::status::{Command, DatabaseReason, Placement, Reason};
+use model::status::{AddressReason, Command, DatabaseReason, Placement, Reason};
 
 use crate::message::Decision;
 use crate::policy::agenda::ServiceQueue;
@@ -162,9 +162,15 @@ impl<'a> ServiceView<'a> {
 
 impl ServiceView<'_> {
     pub(crate) fn decide(&self, load: &Load<'_>, now: Time) -> NextStep {
+        if self.state.is_alone && !self.conf.starts_without_fencing(self.name) {
+            return NextStep::Wait(Wait::Obstacle(Reason::NotQuorate));
+        }
         // Only a live member can stop a service; a lost one is fenced first.
-        if self.record.owner.is_some_and(|owner| !self.state.members.contains_key(&owner)) {
-            return self.await_fencing();
+        if let Some(owner) = self.record.owner.filter(|owner| !self.state.members.contains_key(owner)) {
+            return match self.service.filter(|service| service.skips_fencing) {
+                Some(service) => self.replace_lost_owner(service, owner),
+                None => self.await_fencing(),
+            };
         }
         if let Some(service) = self.service.filter(|service| service.copies) {
             return self.decide_copies(service);
@@ -259,7 +265,8 @@ impl ServiceView<'_> {
             }
             let node = node_name(self.conf, owner);
             let reason = Reason::Standby { node };
-            let stop = || self.stop(AfterStop::Recover, reason.clone()).filter(|_| self.state.lost.is_empty());
+            let awaits_fencing = self.state.awaits_fencing(self.conf, self.name);
+            let stop = || self.stop(AfterStop::Recover, reason.clone()).filter(|_| !awaits_fencing);
             return self.await_fencing().or_do(|| self.migrate_away(service, load, &reason).or_else(stop));
         }
         self.move_by_itself(service, owner, load, now)
@@ -278,7 +285,9 @@ impl ServiceView<'_> {
         let Some(after) = self.after_order(owner) else { return NextStep::Rest };
         match self.with_destination(service, after, load) {
             // If the service stopped now, it could not start before the lost node is fenced.
-            AfterStop::Relocate { .. } | AfterStop::Restart { .. } if !self.state.lost.is_empty() => {
+            AfterStop::Relocate { .. } | AfterStop::Restart { .. }
+                if self.state.awaits_fencing(self.conf, self.name) =>
+            {
                 self.await_fencing()
             }
             AfterStop::Relocate { to } if let Some(wait) = self.await_reload(to, now) => NextStep::Wait(wait),
@@ -304,6 +313,9 @@ impl ServiceView<'_> {
         let by_rule = self.demote(service, owner, load).or_else(|| self.keep_rules(service, owner, load));
         if by_rule.is_some() || self.state.is_follower(self.conf, self.name) {
             return by_rule;
+        }
+        if let Some(moved) = self.leave_dead_link(service, owner, load) {
+            return Some(moved);
         }
         if let Some(moved) =
             self.follow_targets(service, owner, load, now).or_else(|| self.leave_primary(service, owner, load))
@@ -491,6 +503,9 @@ impl ServiceView<'_> {
             Ok(ranked) => ranked,
             Err(instead) => return *instead,
         };
+        if let Err(obstacle) = self.keep_cleared(service, &mut ranked) {
+            return NextStep::Wait(Wait::Addresses(obstacle));
+        }
         let because = self.requested().unwrap_or_else(|| self.cause());
         let waits_quietly = self.record.state == ServiceState::Stopped && self.record.order.is_none();
         // A first start waits for all copies, so that the fastest node does not get every service.
@@ -567,6 +582,9 @@ impl ServiceView<'_> {
                 Reason::NodeFree
             }
             ServiceState::Stopped if self.record.next_attempt().is_some() => self.record.reason.clone(),
+            ServiceState::Stopped if let Some(node) = self.record.addresses.yielded_to => {
+                Reason::WithoutFencing { node: node_name(self.conf, node), why: AddressReason::OwnerSilent }
+            }
             ServiceState::Stopped if self.record.enabled_by_hand => Reason::EnabledByHand,
             ServiceState::Stopped if self.service.is_some_and(|it| !it.autostart) => Reason::NodeFree,
             ServiceState::Stopped => Reason::Autostart,
@@ -606,7 +624,7 @@ impl ServiceView<'_> {
             return elsewhere.first().or(ranked.first()).map(|only| (only.node, Choice::Only));
         };
         // A planned move keeps its destination. After a failure, the failover domain comes first.
-        let is_planned = !matches!(self.record.reason, Reason::OwnerFenced { .. });
+        let is_planned = !matches!(self.record.reason, Reason::OwnerFenced { .. } | Reason::WithoutFencing { .. });
         let is_kept = |node| is_planned || is_no_worse(self.conf, service, node, first.node, self.eligible_nodes);
         let prepared = elsewhere.iter().find(|rank| self.record.copies.is_prepared_on(rank.node) && is_kept(rank.node));
         if let Some(prepared) = prepared.filter(|prepared| prepared.node != first.node) {

@@ -8,3 +8,4 @@ mod prerequisites;
 mod status;
 pub(crate) mod survival;
 pub mod why;
+mod without_fencing;

@@ -30,6 +30,7 @@ use crate::state::copy_tasks::CopyTask;
 use crate::state::fencing::watchdogs::watchdog_method;
 use crate::state::record::ServiceRecord;
 use crate::state::replicated::{ReplicatedState, node_name};
+use crate::state::without_fencing::{AddressReport, OutsideHolder, ProbeVerdict};
 use crate::types::{ConfText, ViewTag};
 
 /// After this many rounds, assume that the policy is looping: stop and show the steps so far.
@@ -214,7 +215,8 @@ impl<'a> Simulation<'a> {
                 .into(),
             );
         }
-        if let Some((why, hint)) = self.engine.costs_quorum(&conf) {
+        let refusal = self.state.changes_unfenced_service(&self.conf, &conf);
+        if let Some((why, hint)) = refusal.or_else(|| self.engine.costs_quorum(&conf)) {
             return refuse(sentence!("{cause}; {remedy}", cause = why, remedy = hint).into());
         }
         self.steps.push(Fact {
@@ -322,6 +324,7 @@ impl<'a> Simulation<'a> {
             reported = true;
         }
         reported |= self.report_fences(failing);
+        reported |= self.report_addresses();
         reported |= self.report_copies();
         reported |= self.report_replicas();
         reported |= self.report_databases();
@@ -383,6 +386,31 @@ impl<'a> Simulation<'a> {
             self.change(|state, conf, folded| state.fold_fence_report(conf, *by, report, folded));
         }
         !attempts.is_empty()
+    }
+
+    /// Ends the probes of services without fencing: a lost node is silent, unless a member has heard it.
+    fn report_addresses(&mut self) -> bool {
+        let conf = Arc::clone(&self.conf);
+        let mut reported = false;
+        for service in conf.services_without_fencing() {
+            for node in self.state.members.keys().copied().collect::<Vec<_>>() {
+                let record = self.state.services.get(&service.name).filter(|it| self.state.needs_verdicts(it));
+                let Some(record) = record.filter(|it| !it.addresses.verdicts.contains_key(&node)) else { continue };
+                let targets = conf.targets_of(service);
+                let reaches_targets =
+                    targets.is_empty() || self.engine.connectivity.members.reaches(node, &targets) != Some(0);
+                let report = AddressReport {
+                    hardware: BTreeSet::new(),
+                    has_carrier: !record.addresses.lacks_carrier(node),
+                    hears_owner: None,
+                    verdict: Some(ProbeVerdict { holder: OutsideHolder::Silent, reaches_targets }),
+                };
+                let subject = (&service.name, record.epoch);
+                self.change(|state, conf, folded| state.fold_addresses(conf, node, subject, &report, folded));
+                reported = true;
+            }
+        }
+        reported
     }
 
     /// Starts and stops the copies of services with `copies="all"`.

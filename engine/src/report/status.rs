@@ -11,7 +11,7 @@ use model::sentence;
 use model::status::{
     Alarm, AlarmKind, ClusterStatus, Command, ConfInForce, DatabaseReason, FenceProof, FenceVerdict, FencingStatus,
     FencingStep, Membership, NodeReadiness, NodeStatus, Phase, Quorum, ReadyState, Reason, RequestStatus,
-    ServiceStatus, WatchdogStatus, fencing_advice,
+    ServiceStatus, WatchdogStatus, advice_without_fencing, fencing_advice,
 };
 
 use crate::engine::Engine;
@@ -21,6 +21,7 @@ use crate::policy::fencing::due;
 use crate::policy::obstacles::{no_place, obstacle};
 use crate::policy::plan::LocalInputs;
 use crate::policy::precedence::Queue;
+use crate::report::without_fencing::address_wait;
 use crate::runner::assignment::LocalQuorum;
 use crate::state::copies::{CopyState, is_in_domain};
 use crate::state::fencing::losses::{LostNode, device_names};
@@ -118,6 +119,7 @@ impl Engine {
                 .chain(self.fence_alarms(id))
                 .chain(self.domain_alarms(id))
                 .chain(self.conf_conflict_alarm(id))
+                .chain(self.hung_holder_alarms(id))
                 .collect(),
             attributes: state.map(|state| state.attributes.all_of_node(&self.name_of(id))).unwrap_or_default(),
             // Filled in by the adapters.
@@ -228,7 +230,10 @@ impl Engine {
         });
         let member = if self.in_grace(id) && !lost.victim { Membership::Grace } else { Membership::Lost };
         let of_watchdog = self.watchdog(id).and_then(|watchdog| watchdog.advice(&name, step));
-        let advice = of_watchdog.unwrap_or_else(|| fencing_advice(&name, member, step, lost.last.as_ref())).text();
+        let advice = match self.conf().is_none_or(|conf| conf.needs_fencing()) {
+            true => of_watchdog.unwrap_or_else(|| fencing_advice(&name, member, step, lost.last.as_ref())).text(),
+            false => advice_without_fencing(&name, step, lost.last.as_ref()).text(),
+        };
         let since = lost.since.or(self.losses.get(&id).map(|loss| self.lost_since(loss.at))).unwrap_or_default();
         let waits = matches!(step, FencingStep::Waiting | FencingStep::Unwitnessed);
         FencingStatus {
@@ -386,9 +391,11 @@ impl Engine {
         record: &ServiceRecord,
     ) -> Option<Reason> {
         let owner_lost = record.owner.filter(|owner| state.lost.contains_key(owner) && !record.is_stuck());
+        let lacks_quorum =
+            self.quorum_here() == LocalQuorum::No && !(state.is_alone && conf.starts_without_fencing(name));
         if record.owner.is_none() && conf.services_with_copies().contains(name) {
             let is_pending = state.members.keys().any(|node| state.is_copy_pending(conf, name, *node));
-            let no_quorum = (self.quorum_here() == LocalQuorum::No).then_some(Reason::NotQuorate);
+            let no_quorum = lacks_quorum.then_some(Reason::NotQuorate);
             let obstacle = obstacle(state, conf, name, record).filter(|it| !matches!(it, Reason::ClaimedBy { .. }));
             let has_copy = |node: &NodeId| match record.copies.nodes.get(node) {
                 Some(CopyState::Failed(_)) if state.awaits_dependency(conf, name, *node) => false,
@@ -404,7 +411,7 @@ impl Engine {
             ServiceState::Disabled => record.order.as_ref().is_some_and(|order| !order.wants_down()),
             _ => false,
         };
-        let wants_to_move = self.wants_to_move(state, record) && !state.lost.is_empty();
+        let wants_to_move = self.wants_to_move(state, record) && state.awaits_fencing(conf, name);
         let database = state.database(conf, name);
         let is_driven_out = record.owner.is_some_and(|owner| state.standby.contains(&owner));
         if database.is_some() && is_driven_out && self.wants_to_move(state, record) && state.lost.is_empty() {
@@ -413,16 +420,19 @@ impl Engine {
         if owner_lost.is_none() && !wants_start && !wants_to_move {
             return None;
         }
-        if self.quorum_here() == LocalQuorum::No {
+        if lacks_quorum {
             return Some(Reason::NotQuorate);
         }
         if wants_to_move && owner_lost.is_none() {
             return Some(Reason::FencingPending { nodes: state.lost.keys().map(|&id| node_name(conf, id)).collect() });
         }
+        if owner_lost.is_some() && conf.skips_fencing(name) {
+            return address_wait(state, conf, name);
+        }
         if let Some(owner) = owner_lost {
             return Some(Reason::FencingPending { nodes: vec![node_name(conf, owner)] });
         }
-        if let Some(reason) = obstacle(state, conf, name, record) {
+        if let Some(reason) = obstacle(state, conf, name, record).or_else(|| address_wait(state, conf, name)) {
             return Some(reason);
         }
         if let Some(why) = database.and_then(|database| database.waits_for()) {

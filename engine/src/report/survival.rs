@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
 use model::agents::sbd::{self, SbdUse};
 use model::conf::cluster::watchdog;
-use model::conf::types::{Conf, FenceDevice, FenceMethod, Node};
+use model::conf::types::{Conf, FenceDevice, FenceMethod, Node, Service};
 use model::detection::forecast::{FencingTimes, Forecast, ForecastContext, NodeFailure};
 use model::ids::{NodeId, NodeName, ServiceName, Time};
 use model::placement::why::NodeEligibility;
@@ -18,6 +18,7 @@ use model::survival::{Fault, Survival, SurvivalQuery, WeakPoint, WeakPointCause}
 use crate::engine::Engine;
 use crate::policy::obstacles::{no_place, obstacle};
 use crate::report::predict::{FailingMethods, Simulation};
+use crate::report::without_fencing::address_wait;
 use crate::state::replicated::node_name;
 
 /// Limit for the number of pairs multiplied by the number of services; it stands for a few seconds of work.
@@ -297,11 +298,22 @@ fn forecasts(
         delay_ms: after.first_fencing_ms(before),
         watchdog_wait_ms: armed.get(&node.id).copied(),
     });
+    let owned = Vec::from_iter(before.state.owned_by(node.id).filter_map(|name| before.conf.service(name)));
+    let moves_unfenced = |it: &&Service| it.skips_fencing && after.is_some_and(|after| runs(after, &it.name));
+    let needs_no_fencing = if owned.is_empty() {
+        after.is_some() && !before.conf.needs_fencing()
+    } else {
+        owned.iter().all(moves_unfenced)
+    };
+    let recovery = |failure| {
+        let unfenced = FencingTimes::without_fencing(&before.conf, &owned, failure).filter(|_| needs_no_fencing);
+        unfenced.or_else(|| FencingTimes::estimate(&before.conf, node, failure, given?))
+    };
     NodeFailure::ALL.map(|failure| Forecast {
         node: node.name.clone(),
         failure,
         runs_services: before.state.owned_by(node.id).next().is_some(),
-        recovery: given.and_then(|given| FencingTimes::estimate(&before.conf, node, failure, given)),
+        recovery: recovery(failure),
     })
 }
 
@@ -375,7 +387,10 @@ fn no_quorum(before: &Simulation<'_>) -> WeakPointCause {
 /// Why a service is down in a quorate cluster. A service that waits for another one in `down` shares its cause.
 fn weakness(after: &Simulation<'_>, service: &ServiceName, down: &BTreeSet<&ServiceName>) -> WeakPointCause {
     let Simulation { state, conf, .. } = after;
-    if let Some((&id, lost)) = state.lost.iter().next() {
+    if let Some(reason) = address_wait(state, conf, service).filter(|it| *it != Reason::NoNodeAllowed) {
+        return WeakPointCause::Blocked { reason };
+    }
+    if let Some((&id, lost)) = state.lost.iter().next().filter(|_| state.awaits_fencing(conf, service)) {
         let node = node_name(conf, id);
         return match (lost.unfenceable, lost.unwitnessed) {
             (true, _) => WeakPointCause::NoFenceMethod { node },

@@ -13,7 +13,7 @@ use model::placement::why::{
 use model::placement::{NodeRating, RatingContext, RatingLevel, RatingReason, constraints, evaluate};
 use model::rhel6_text::ServiceState;
 use model::sentence;
-use model::status::RequestStatus;
+use model::status::{Reason, RequestStatus, ServiceStatus};
 
 use crate::engine::Engine;
 use crate::policy::next::NextStep;
@@ -33,7 +33,11 @@ impl Engine {
         let (state, conf) = (&joined.state, &*joined.conf);
         let record = state.services.get(service)?;
         let shown = self.service(state, conf, service, record);
-        let mut tests = vec![self.quorum_test(), self.fencing_test(state, conf)];
+        // A check that the service does not need would be shown as the one that blocks it.
+        let mut tests = match conf.starts_without_fencing(service) {
+            true => self.tests_without_fencing(state, &shown),
+            false => vec![self.quorum_test(), self.fencing_test(state, conf)],
+        };
         tests.extend(service_tests(state, conf, service, record, now));
         Some(Explanation {
             service: service.clone(),
@@ -45,7 +49,7 @@ impl Engine {
             target_moves: target_moves(conf, service, record, now),
             next_attempt_s: record.next_attempt().map(|at| at.since_ms(now).div_ceil(1000)),
             waits_for: match self.next_step(now, service) {
-                Some(NextStep::Wait(wait)) if self.is_quorate() => wait.sentence(conf),
+                Some(NextStep::Wait(wait)) if self.may_decide() => wait.sentence(conf),
                 _ => None,
             },
         })
@@ -77,6 +81,13 @@ impl Engine {
         }
     }
 
+    /// They replace the tests of quorum and fencing.
+    fn tests_without_fencing(&self, state: &ReplicatedState, service: &ServiceStatus) -> Vec<Test> {
+        let quorum = if state.is_alone { Test::StartedAlone } else { self.quorum_test() };
+        let waits_for = service.waits_for.clone().filter(|reason| matches!(reason, Reason::WithoutFencing { .. }));
+        std::iter::once(quorum).chain((!service.copies).then_some(Test::WithoutFencing { waits_for })).collect()
+    }
+
     fn fencing_test(&self, state: &ReplicatedState, conf: &Conf) -> Test {
         let waits_for: Vec<_> = state.lost.keys().map(|&id| node_name(conf, id)).collect();
         let awaits_daemon =
@@ -106,7 +117,13 @@ impl Engine {
             return nodes.into_iter().map(|(id, node)| around.explain_copy(id, node)).collect();
         }
         let view = ServiceView::new(state, conf, name, record, &eligible_nodes);
-        let order = choose_node(&view, service, &load, now);
+        let mut order = choose_node(&view, service, &load, now);
+        for obstacle in if service.skips_fencing { view.dropped_nodes(service, &load) } else { Vec::new() } {
+            order.retain(|id| *id != obstacle.node);
+            if let Some((_, node)) = nodes.iter_mut().find(|(id, _)| *id == obstacle.node) {
+                node.tests.push(Test::WithoutFencing { waits_for: Some(obstacle.reason(conf)) });
+            }
+        }
         let others = order.iter().filter(|id| record.is_stuck() || record.owner != Some(**id));
         for (rank, id) in (1..).zip(others) {
             if let Some((_, node)) = nodes.iter_mut().find(|(node, _)| node == id) {

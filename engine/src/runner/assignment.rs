@@ -103,6 +103,8 @@ pub(crate) struct Grants<'a> {
     pub(crate) state: Option<(&'a ReplicatedState, &'a Conf)>,
     pub(crate) me: model::ids::NodeId,
     pub(crate) quorum: LocalQuorum,
+    /// Set while a node without state and quorum may start alone: its services without fencing keep running.
+    pub(crate) lone_conf: Option<&'a Conf>,
     /// Services that have changed since the last event; `None`: any of them may have changed.
     pub(crate) changed: Option<&'a BTreeSet<ServiceName>>,
 }

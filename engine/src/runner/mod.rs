@@ -23,6 +23,7 @@ mod service;
 pub(crate) mod subtree;
 mod timetable;
 mod uses;
+pub(crate) mod without_fencing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -293,6 +294,7 @@ impl Runner {
         let Some(entry) = self.services.get_mut(name) else { return };
         let Grants { state, me, quorum, .. } = grants;
         let assignment = match state {
+            None if grants.lone_conf.is_some_and(|conf| conf.starts_without_fencing(name)) => Assignment::Wait,
             // A daemon that restarts without quorum must stop the services that the previous one had to stop
             // (architecture.md#quorum).
             None if quorum == LocalQuorum::No => Assignment::Foreign,

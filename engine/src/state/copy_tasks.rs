@@ -41,7 +41,8 @@ impl ReplicatedState {
         }
         let (record, member) = (self.services.get(name)?, self.members.get(&node)?);
         let promoting = conf.service(name).filter(|service| service.promotes());
-        let is_due = if promoting.is_some() { self.lost.is_empty() } else { record.state == ServiceState::Started };
+        let is_due =
+            if promoting.is_some() { !self.awaits_fencing(conf, name) } else { record.state == ServiceState::Started };
         let may_start = is_due && !record.frozen && !self.locked && member.clean && !member.restarting;
         let needs = conf.service(name).map(|service| service.needs.as_slice()).unwrap_or_default();
         let has_copy = |needed| self.services.get(needed).is_some_and(|it| it.copies.runs_on(node));
@@ -59,7 +60,9 @@ impl ReplicatedState {
         }
         if self.wants_copy(conf, name, node) {
             // Law 2: nothing starts while a lost node is not fenced.
-            return task(may_start && self.lost.is_empty() && dependency::missing(self, conf, name).is_none());
+            return task(
+                may_start && !self.awaits_fencing(conf, name) && dependency::missing(self, conf, name).is_none(),
+            );
         }
         let stays = (record.frozen && !member.leaving) || self.is_copy_needed(conf, name, node);
         task(false).filter(|_| stays && record.owner.is_none())

@@ -19,3 +19,4 @@ mod replicas;
 pub(crate) mod replicated;
 pub(crate) mod rivals;
 pub(crate) mod services;
+pub(crate) mod without_fencing;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::copies::{Copies, CopyState};
 use crate::state::databases::replication::Replication;
+use crate::state::without_fencing::AddressRecord;
 use crate::types::{AfterStop, Intent};
 
 /// One service. The groups are flattened, because released members expect one JSON object.
@@ -37,6 +38,9 @@ pub struct ServiceRecord {
     /// The copies of its `<database>`. The owner has the primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<Box<Replication>>,
+    /// For `require_fencing="0"`.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub addresses: AddressRecord,
     #[serde(flatten)]
     pub copies: Copies,
     #[serde(flatten)]
@@ -256,6 +260,7 @@ impl Default for ServiceRecord {
             resources: Vec::new(),
             stopped_parts: BTreeSet::new(),
             database: None,
+            addresses: AddressRecord::default(),
             copies: Copies::default(),
             stop: Stop { after: AfterStop::Stopped, attempt: StopAttempt::First },
             pause: Pause::default(),

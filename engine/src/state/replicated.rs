@@ -73,6 +73,10 @@ pub struct ReplicatedState {
     pub conf_conflict: Option<ConfConflict>,
     #[serde(default, skip_serializing_if = "PowerOff::is_empty")]
     pub power_off: PowerOff,
+    /// One of two nodes has formed this state without quorum, for the services without fencing. It is never saved or
+    /// compared with another history: the node discards it as soon as it is no longer alone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_alone: bool,
     /// Requests, oldest first.
     pub requests: Vec<RequestRecord>,
 }
@@ -229,6 +233,10 @@ impl ReplicatedState {
             proofs: self.proofs.clone(),
             doubts: self.doubts.clone(),
             attributes: self.attributes.kept.clone(),
+            links: conf
+                .services_without_fencing()
+                .filter_map(|it| Some((it.instance().clone(), self.services.get(&it.name)?.addresses.links.clone())))
+                .collect(),
             powered_off: self.power_off.ordered.clone(),
         }
     }

@@ -9,6 +9,8 @@ pub mod clean_leave;
 pub mod corosync;
 pub mod databases;
 pub mod distribution;
+#[expect(unsafe_code, reason = "the address of a packet socket has no safe wrapper")]
+pub mod ethernet;
 pub mod fencing;
 pub mod folders;
 pub mod lock_managers;

@@ -24,11 +24,13 @@ pub mod resources;
 pub mod ricci_sockets;
 pub mod service_files;
 pub mod take_over;
+mod without_fencing;
 
 use resources::kernel_events;
 use resources::output::{cause, masking, ports};
 
 pub use client_checks::passes_client_check;
+pub use connectivity::ping::ping;
 pub use databases::{BackupRequest, BackupWork, reindex};
 pub use fencing::watchdog::watchdog_problem;
 
@@ -51,10 +53,11 @@ pub fn read_output(text: &str) {
     }
 }
 
-/// Reads bytes as the answer of every kind of server to a client check, and as a heartbeat. Only for tests with
-/// damaged answers.
+/// Reads bytes as the answer of every kind of server to a client check, and as a packet of another node. Only for
+/// tests with damaged answers.
 #[doc(hidden)]
 pub fn read_answer(bytes: &[u8]) {
     client_checks::read_answer(bytes);
     fast_detection::read_packet(bytes);
+    without_fencing::read_packet(bytes);
 }

@@ -6,6 +6,7 @@ use crate::agents::mapping;
 use crate::conf::services::prerequisites::Prerequisite;
 use crate::conf::services::{
     backups, client_checks, compose, database_access, databases, probe_port, replicated, service_files, start_order,
+    without_fencing,
 };
 use crate::conf::types::{Conf, Service};
 use crate::status::ClusterStatus;
@@ -70,6 +71,8 @@ pub enum Feature {
     Watchdog,
     /// After a split, halves that have not begun to fence each other merge, and their services keep running.
     MergedHalves,
+    /// `require_fencing="0"`.
+    WithoutFencing,
     /// The recovery of a service that keeps failing right after its start slows down.
     RecoveryPauses,
     /// All members leave together, and no service moves.
@@ -184,7 +187,7 @@ impl Feature {
             | Self::Deployments
             | Self::VolumeStore => 11,
             Self::ClusterStop | Self::CleanLeaves => 12,
-            Self::DataIdentity | Self::MergedHalves | Self::RecoveryPauses => 12,
+            Self::DataIdentity | Self::MergedHalves | Self::RecoveryPauses | Self::WithoutFencing => 12,
         }
     }
 
@@ -225,6 +228,9 @@ pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {
     }
     if !Feature::Watchdog.is_in(protocol) && watchdog::is_used(conf) {
         return Some(Requirement { attribute: watchdog::AGENT, feature: Feature::Watchdog });
+    }
+    if !Feature::WithoutFencing.is_in(protocol) && conf.services_without_fencing().next().is_some() {
+        return Some(Requirement { attribute: without_fencing::REQUIRE_FENCING, feature: Feature::WithoutFencing });
     }
     if !Feature::NetworkWork.is_in(protocol) && conf.totem.work.is_some() {
         return Some(Requirement { attribute: network_work::INTERRUPTION, feature: Feature::NetworkWork });

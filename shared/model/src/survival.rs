@@ -50,12 +50,13 @@ impl Survival {
     /// Corrects the engine's result, which assumes that every start and every fence device works.
     pub fn add_evidence(&mut self, status: &ClusterStatus) {
         let is_down = |state| matches!(state, ServiceState::Stopped | ServiceState::Failed | ServiceState::Recoverable);
-        self.some_are_down = status.services.iter().any(|service| is_down(service.state));
+        self.some_are_down = status.services.iter().any(|it| is_down(it.state) && it.cut_off_owner().is_none());
         let Some(cluster) = status.evidence.as_ref().filter(|_| self.refused.is_none()) else { return };
         self.unless = status.services.iter().flat_map(|service| status.doubts(service)).next().map(Text::from);
         for service in &status.services {
             let (Some(node), Some(evidence)) = (&service.owner, &service.evidence) else { continue };
-            let unfenced = cluster.fails_to_fence(node).map(|_| WeakPointCause::FencingFails { node: node.clone() });
+            let silent_method = cluster.fails_to_fence(node).filter(|_| !evidence.skips_fencing);
+            let unfenced = silent_method.map(|_| WeakPointCause::FencingFails { node: node.clone() });
             let blocked = |why: Sentence| WeakPointCause::Blocked { reason: Reason::Excluded { why: why.into() } };
             let Some(cause) = unfenced.or_else(|| evidence.failed_everywhere().map(blocked)) else { continue };
             let failure = Fault::Node { node: node.clone() };
@@ -69,7 +70,7 @@ impl Survival {
             }
         }
         for forecast in &mut self.forecasts {
-            forecast.recovery.take_if(|_| cluster.fails_to_fence(&forecast.node).is_some());
+            forecast.recovery.take_if(|it| it.uses_fencing() && cluster.fails_to_fence(&forecast.node).is_some());
         }
     }
 
@@ -184,6 +185,11 @@ impl WeakPoint {
 
     /// What removes the weak point.
     pub fn remedy(&self) -> Sentence {
+        if let WeakPointCause::Blocked { reason: Reason::WithoutFencing { node, why } } = &self.cause
+            && let Some(remedy) = why.remedy(node)
+        {
+            return remedy;
+        }
         match (&self.cause, &self.failure) {
             (
                 WeakPointCause::NoQuorum { .. } | WeakPointCause::NoOtherNode { .. },

@@ -55,6 +55,8 @@ pub struct Spec {
     /// The protocol of each node at the first boot; empty: all have this release.
     pub protocols: Vec<u8>,
     pub shortcut: Option<Shortcut>,
+    /// A defect: services with a disk get `require_fencing="0"`.
+    pub exempts_disks: bool,
 }
 
 /// A failover domain: priority per node, 0 = not in it.
@@ -102,6 +104,8 @@ pub struct ServiceSpec {
     pub promotes: bool,
     /// It has a `<clientcheck>`, unless it is a virtual machine.
     pub is_checked: bool,
+    /// It has `require_fencing="0"` while it qualifies.
+    pub skips_fencing: bool,
 }
 
 /// Fault isolation attributes of one resource (rhel6.md#fault-isolation).
@@ -166,6 +170,7 @@ impl ServiceSpec {
             needs_store: false,
             promotes: false,
             is_checked: false,
+            skips_fencing: false,
         }
     }
 }
@@ -228,6 +233,7 @@ impl Spec {
             renames: BTreeMap::new(),
             protocols: Vec::new(),
             shortcut: None,
+            exempts_disks: false,
         }
     }
 
@@ -237,7 +243,7 @@ impl Spec {
         self.shrink(2);
     }
 
-    fn shrink(&mut self, nodes: u32) {
+    pub(crate) fn shrink(&mut self, nodes: u32) {
         self.nodes = self.nodes.min(nodes);
         for domain in &mut self.domains {
             domain.priorities.truncate(nodes as usize);
@@ -481,7 +487,7 @@ impl Spec {
         self.database.iter().for_each(|database| database.render(&mut text));
         text.push_str("</rm>\n</cluster>\n");
         self.rules.into_iter().for_each(|seed| crate::rules::add(&mut text, self, seed));
-        let text = self.apply_renames(text);
+        let text = self.apply_renames(self.exempt_from_fencing(text));
         ConfText { version: ConfVersion(self.version), digest: model::conf::digest(&text), text }
     }
 }

@@ -28,4 +28,5 @@ pub mod rules;
 pub mod scenario;
 pub mod sim;
 pub mod swarm;
+pub mod without_fencing;
 pub mod world;

@@ -48,6 +48,8 @@ pub enum Defect {
     LateWatchdogs(u64),
     /// Services need the copies of another one, but cluster.conf does not say so.
     HiddenNeeds,
+    /// Services with a disk fail over without fencing.
+    UnfencedDisks,
 }
 
 /// How to run a seed.
@@ -73,6 +75,7 @@ impl Options {
             Defect::Shortcut(_) => &["database-trouble", "impatient-operator"],
             Defect::LateWatchdogs(_) => &["watchdogs"],
             Defect::HiddenNeeds => &["copies"],
+            Defect::UnfencedDisks => &["without-fencing", "split"],
         };
         self.restriction.with.extend(revealing);
         // A lost commit must be due to the defect.
@@ -125,6 +128,7 @@ fn set_up(seed: u64, rows: &[&Row], options: &Options) -> (Sim, Spec) {
     if let Some(Defect::Shortcut(shortcut)) = options.defect {
         spec.shortcut = Some(shortcut);
     }
+    spec.exempts_disks = options.defect == Some(Defect::UnfencedDisks);
     for row in rows {
         if let RowEffect::Feature(add, _) = row.how {
             add(&mut spec, &mut rng);
@@ -137,6 +141,9 @@ fn set_up(seed: u64, rows: &[&Row], options: &Options) -> (Sim, Spec) {
     sim.take_rows(rows);
     sim.databases.habits = Habits::draw(&mut sim.rng, spec.shortcut);
     sim.databases.has_device = spec.has_device;
+    if spec.services.iter().any(|service| service.skips_fencing) {
+        sim.draw_service_network();
+    }
     // The comparison doubles the run time of a seed, and seeds with watchdogs are the longest.
     sim.compares = seed.is_multiple_of(if spec.watchdogs { 12 } else { 4 });
     sim.checks_rules = spec.rules.is_some();

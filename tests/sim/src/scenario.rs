@@ -294,6 +294,10 @@ impl<'a> Stage<'a> {
                 let (votes, votes_expected) = (Some(votes.parse()?), Some(expected.parse()?));
                 sim.happen(id, Event::QuorumChanged { ring_seq, quorate, votes, votes_expected, members: Vec::new() });
             }
+            ["network", "survives", "splits"] => sim.network.survives_splits = true,
+            ["network", "has", "proxy-arp"] => sim.network.has_proxy_arp = true,
+            ["network", "has", "isolated-ports"] => sim.network.has_isolated_ports = true,
+            ["kernels", "answer"] => sim.network.kernels_answer = true,
             ["unplug", node] => sim.unplug(parse_node(node)?),
             ["target", target, word @ ("lost" | "reached"), ref nodes @ ..] => {
                 for node in nodes {

@@ -16,6 +16,7 @@ use crate::meter::Meter;
 use crate::rng::Rng;
 use crate::rogue::Rogue;
 use crate::swarm::FeatureDetector;
+use crate::without_fencing::ServiceNetwork;
 use crate::world::cpg::{Cpg, CpgEvent, Position, RingId};
 use crate::world::params::Params;
 use crate::world::quorum::is_quorate;
@@ -125,6 +126,9 @@ pub enum Task {
     /// The database servers of a node and their drivers take a step.
     DatabaseStep(NodeId),
     RosterSaved(NodeId, u32),
+    /// A probe ends, or a claim arrives.
+    AddressResult(NodeId, u32, u64),
+    WatchHolders,
     /// Clients write to the databases.
     Write,
 }
@@ -342,6 +346,7 @@ pub struct Sim {
     /// A fault that waits for a certain moment.
     pub ambush: Option<crate::faults::TriggeredFault>,
     pub databases: Databases,
+    pub network: ServiceNetwork,
     pub(crate) rogue: Rogue,
     /// The faults that occur at random, in so many of 1,000 cases.
     pub(crate) rates: BTreeMap<&'static str, u64>,
@@ -424,6 +429,7 @@ impl Sim {
             trace: None,
             ambush: None,
             databases: Databases::default(),
+            network: ServiceNetwork::default(),
             rogue: Rogue(None),
             rates: BTreeMap::new(),
             effects: BTreeSet::new(),
@@ -550,6 +556,8 @@ impl Sim {
             Task::Resume(node) => self.resume(node),
             Task::DatabaseStep(node) => self.database_step(node),
             Task::RosterSaved(node, pid) => self.roster_saved(node, pid),
+            Task::AddressResult(node, pid, key) => self.take_address_result(node, pid, key),
+            Task::WatchHolders => self.watch_holders(),
             Task::Write => self.write_to_databases(),
             Task::Watchdog(node, due) => self.look_at_watchdog(node, due),
             Task::LookAtTargets(node, pid) => self.look_at_targets(node, pid),
@@ -820,7 +828,7 @@ impl Sim {
 
     /// Schedules a quorum notification. Notifications have their own delay but stay in order.
     pub fn plan_quorum(&mut self, id: NodeId, votes: u32) {
-        let delay = self.rng.between(self.params.quorum_ms);
+        let delay = if self.suffers("early-quorum") { 0 } else { self.rng.between(self.params.quorum_ms) };
         let at = self.now + delay;
         let Some(node) = self.nodes.get_mut(&id) else { return };
         let Some(pid) = node.daemon.as_ref().filter(|daemon| daemon.joined).map(|daemon| daemon.pid) else { return };
@@ -1043,11 +1051,17 @@ impl Task {
             | Self::Resume(node)
             | Self::DatabaseStep(node)
             | Self::RosterSaved(node, _)
+            | Self::AddressResult(node, ..)
             | Self::LookAtTargets(node, _)
             | Self::StartCorosync(node)
             | Self::StopCorosync(node)
             | Self::StartDaemon(node) => Some(*node),
-            Self::Write | Self::FenceEffect { .. } | Self::QueryPower(_) | Self::Boot(_) | Self::Watchdog(..) => None,
+            Self::Write
+            | Self::WatchHolders
+            | Self::FenceEffect { .. }
+            | Self::QueryPower(_)
+            | Self::Boot(_)
+            | Self::Watchdog(..) => None,
         }
     }
 }

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use engine::addresses::AddressTask;
 use engine::database::Role;
 use engine::{Action, Decision, Message, Operation, Run};
 use model::conf::services::replicated::{copy_name, is_part};
@@ -72,6 +73,7 @@ pub const FEATURES: &[Row] = &[
     row("client-checks", 200, &[], Feature(Spec::add_client_checks, reports_client_check)),
     row("copies", 300, &[], Feature(Spec::add_store, |_, _, it| starts(it, |run| run.instance.bare() == STORE))),
     row("stacked", 400, &["copies"], Feature(Spec::stack_copies, |_, _, it| starts(it, |run| run.instance.bare() == BASE))),
+    row("without-fencing", 200, &[], Feature(Spec::add_services_without_fencing, probes_addresses)),
     row("renames", 250, &[], Feature(Spec::add_renames, |_, _, it| starts(it, |run| run.instance != run.service))),
     row("older-members", 300, &[], Feature(Spec::add_older_members, joins_as_older)),
 ];
@@ -93,6 +95,7 @@ pub const FAULTS: &[Row] = &[
     row("failed-saves", 400, &[], Rate(200)),
     row("stalled-daemon", 400, &[], Rate(4)),
     row("incomplete-ring", 400, &[], Rate(200)),
+    row("early-quorum", 300, &[], Rate(600)),
     row("lost-target", 950, &["targets"], Every((500, 30_000), |sim, _| sim.draw_target_fault())),
     row("rogue-member", 50, &[], Steps((5, 120), |sim, _| sim.rogue.inject(sim))),
     // Resources.
@@ -297,6 +300,10 @@ fn promotes(_: &Sim, _: NodeId, action: &Action) -> bool {
 
 fn reports_client_check(_: &Sim, _: NodeId, action: &Action) -> bool {
     matches!(action, Action::Publish(fact) if fact.text.contains("client check"))
+}
+
+fn probes_addresses(_: &Sim, _: NodeId, action: &Action) -> bool {
+    matches!(action, Action::Addresses(job) if matches!(job.task, AddressTask::Probe { sends_requests: true, .. }))
 }
 
 fn joins_as_older(sim: &Sim, id: NodeId, action: &Action) -> bool {

@@ -91,8 +91,8 @@ impl Engine {
                 }
                 self.joining.hellos.insert(from, *hello);
             }
-            Message::Found { at, view, members } => {
-                self.handle_found(at, view, &members, out);
+            Message::Found { at, view, members, is_alone } => {
+                self.handle_found(at, (view, is_alone), &members, out);
                 // A member has sent another hello meanwhile: form the cluster from the newest hellos.
                 self.joining.found_sent &= from != self.me || self.joined.is_some();
             }
@@ -159,7 +159,13 @@ impl Engine {
     }
 
     /// Forms the cluster: every member listed builds the same state from the same hellos.
-    fn handle_found(&mut self, at: Time, view: ViewTag, members: &BTreeMap<NodeId, u64>, out: &mut EngineOutput) {
+    fn handle_found(
+        &mut self,
+        at: Time,
+        (view, is_alone): (ViewTag, bool),
+        members: &BTreeMap<NodeId, u64>,
+        out: &mut EngineOutput,
+    ) {
         let complete =
             members.iter().all(|(node, nonce)| self.joining.hellos.get(node).is_some_and(|h| h.nonce == *nonce));
         let fresh = self.joining.hellos.values().all(|hello| hello.state.is_none());
@@ -196,7 +202,7 @@ impl Engine {
             hellos.values_mut().for_each(|hello| update_hello(&conf, hello));
         }
         let mut folded = FoldEffects::default();
-        let state = ReplicatedState::found(at, &conf, conf_text, view, &hellos, &mut folded);
+        let state = ReplicatedState::found(at, &conf, conf_text, (view, is_alone), &hellos, &mut folded);
         self.enter_state(state, conf, out);
         self.give_out(folded, out);
         if !older.is_empty() {
@@ -261,8 +267,10 @@ impl Engine {
         }
         // Also kept here: if this member discards its state later, its hello contains these intents, not the ones it
         // once read from disk.
-        self.intents = Some(state.intents(&conf));
-        out.actions.push(Action::SaveIntents(state.intents(&conf)));
+        if !state.is_alone {
+            self.intents = Some(state.intents(&conf));
+            out.actions.push(Action::SaveIntents(state.intents(&conf)));
+        }
         if state.supports(Feature::Renaming) {
             self.runner.take_names(&conf);
         }
@@ -366,7 +374,7 @@ impl Engine {
     }
 
     /// The lowest node forms the cluster when no node has a state, all have sent a hello (or timed out), and there is
-    /// quorum.
+    /// quorum. For the exception, see `without_fencing::alone`.
     pub(crate) fn found(&mut self, now: Time, out: &mut EngineOutput) {
         let joining = &self.joining;
         if self.joined.is_some() || joining.found_sent || self.stage != DaemonPhase::InGroup || !joining.own_hello_seen
@@ -380,7 +388,13 @@ impl Engine {
         let expected = self.ring.members.iter().copied().chain(self.view.iter().map(|member| member.node));
         let all_there = expected.into_iter().all(|node| self.joining.hellos.contains_key(&node));
         let waited = !self.joining.awaits_all && now >= self.view_at.plus_ms(SILENT_FOUNDER_MS);
-        if stateless && lowest && (all_there || waited) && self.is_quorate() && !self.departure.is_leaving() {
+        let is_alone = self.start_alone_at().is_some_and(|at| at <= now);
+        if stateless
+            && lowest
+            && (all_there || waited)
+            && (self.is_quorate() || is_alone)
+            && !self.departure.is_leaving()
+        {
             self.joining.found_sent = true;
             let hellos = &self.joining.hellos;
             let is_mixed = hellos.values().any(|hello| hello.protocol < self.protocol);
@@ -389,7 +403,7 @@ impl Engine {
                 |hello: &Hello| newest.as_ref().is_none_or(|conf| feature::missing(conf, hello.protocol).is_none());
             let members =
                 hellos.iter().filter(|(_, hello)| can_read(hello)).map(|(&id, hello)| (id, hello.nonce)).collect();
-            out.multicast(Message::Found { at: now, view: self.view_tag, members });
+            out.multicast(Message::Found { at: now, view: self.view_tag, members, is_alone });
         }
     }
 }

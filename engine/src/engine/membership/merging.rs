@@ -109,8 +109,9 @@ fn wins_by_actions(mine: &Partition, theirs: &Partition) -> Option<bool> {
         return Some(mine.treats_as_off(theirs));
     }
     let are_equal_halves = mine.members.len() == theirs.members.len() && mine.spares(theirs) && theirs.spares(mine);
-    // The services keep running whichever half wins, so the one with the operators' changes does.
-    let changes = |half: &Partition| (half.conf_version, half.intents_changed);
+    // The services keep running whichever half wins, so the one with the operators' changes does, or else the one
+    // with the latest take-over, whose claims win too.
+    let changes = |half: &Partition| (half.conf_version, half.intents_changed, half.generations);
     (are_equal_halves && changes(mine) != changes(theirs)).then(|| changes(mine) > changes(theirs))
 }
 
@@ -137,6 +138,7 @@ impl ReplicatedState {
             conf_version: self.conf.version,
             conf_digest: self.conf.digest.clone(),
             intents_changed: self.intents_changed,
+            generations: self.services.values().map(|it| it.addresses.generation).fold(0, u64::saturating_add),
         })
     }
 }

@@ -27,11 +27,13 @@ impl Engine {
     }
 
     /// Whether the ring that a membership change ends was quorate. The report of the next ring can arrive before that
-    /// change (corosync-events.md, observation 11).
+    /// change (corosync-events.md, observation 11), and a ring that is replaced at once gets no report.
     pub(crate) fn had_quorum_in_ring(&self) -> bool {
         let is_report_early = self.quorum.is_some_and(|report| report.ring_seq > self.ring.seq);
         let was_quorate_before = self.quorate.reported == Some(true) && self.quorate.last_ring == self.ring.seq;
-        self.is_quorate() || (is_report_early && was_quorate_before)
+        // Only corosync knows for which side a witness has voted.
+        let is_countable = self.conf().is_some_and(|conf| conf.qdevice.is_none());
+        self.is_quorate() || (is_report_early && was_quorate_before) || (is_countable && self.expects_quorum())
     }
 
     /// Whether this node has quorum, or will keep it: corosync reports the quorum of a new ring only after it has
@@ -72,7 +74,7 @@ impl Engine {
                 self.publish(now, out, Subject::Cluster, FactKind::QuorumRegained, sentence!("Quorum Regained"));
             }
             // The daemon starts without quorum: services that the previous daemon left running had to be stopped.
-            (None, false) if !self.runner.is_idle() => {
+            (None, false) if self.runs_services_needing_quorum() => {
                 let text = sentence!("No quorum: stopping services that were already running on this node");
                 self.publish(now, out, Subject::Cluster, FactKind::QuorumLost, text);
             }
@@ -91,10 +93,9 @@ impl Engine {
 
     /// When this node reboots itself; `None`: it has quorum, runs no services, or cluster.conf does not require it.
     pub(crate) fn reboot_at(&self) -> Option<Time> {
-        let since = self
-            .quorate
-            .lost_at
-            .filter(|_| !self.quorate.reboot_requested && (!self.runner.is_idle() || self.databases.may_write()))?;
+        let since = self.quorate.lost_at.filter(|_| {
+            !self.quorate.reboot_requested && (self.runs_services_needing_quorum() || self.databases.may_write())
+        })?;
         Some(since.plus_ms(self.conf()?.rm.quorum_loss_reboot_ms?))
     }
 

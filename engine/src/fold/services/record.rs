@@ -25,6 +25,7 @@ impl ServiceRecord {
         self.reason = reason;
         self.last_transition = Some(at);
         self.epoch = Epoch(self.epoch.0 + 1);
+        self.addresses.verdicts.clear();
         if !matches!(state, ServiceState::Stopping | ServiceState::Recovering) {
             self.copies.next = None;
         }
@@ -124,6 +125,7 @@ impl ServiceRecord {
         if let Some(order) = self.order.as_mut().filter(|order| !order.wants_down()) {
             order.begun |= step.supports(Feature::RequestGoals);
         }
+        self.count_generation(step, on);
         self.owner = Some(on);
         self.copies.nodes.remove(&on);
         self.forget_home_on(on);

@@ -16,6 +16,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use engine::Event;
+use engine::addresses::ClientResponse;
 use model::conf::services::client_checks::{ClientCheck, check_of};
 use model::conf::services::compose;
 use model::conf::types::Conf;
@@ -178,6 +179,28 @@ impl ClientChecks {
         let reports = self.entries.get(service)?.iter().filter_map(|entry| self.own.get(&entry.key));
         let last_answer = reports.filter(|it| it.is_overdue).filter_map(|it| it.gap?.last_answer).min()?;
         Some(std::time::Duration::from_millis(now.since_ms(last_answer)))
+    }
+
+    /// What this node's checks get from a service whose owner is lost. Only a check that has passed before, and that
+    /// may cause a recovery, can show that the owner hangs.
+    pub(super) fn response(&self, service: &ServiceName) -> ClientResponse {
+        let mut response = ClientResponse::Served;
+        for entry in self.entries.get(service).into_iter().flatten().filter(|entry| entry.check.recovers) {
+            let Some(report) = self.own.get(&entry.key).filter(|report| report.role == Role::Observer) else {
+                continue;
+            };
+            let gap = report.gap.filter(|gap| gap.first_answer.is_none());
+            match (gap, &report.fault) {
+                (Some(gap), _) if gap.last_answer.is_none() => {}
+                (Some(gap), Some(fault)) if tracker::counts(&entry.check, fault.kind) => {
+                    return ClientResponse::Failing { since: gap.first_failure };
+                }
+                // A server that hangs accepts the connection, so the request lasts until its timeout.
+                (_, None) if report.at.is_none() && report.owner.is_none() => response = ClientResponse::Pending,
+                _ => {}
+            }
+        }
+        response
     }
 
     /// The token is late. If a node has failed, quick requests record when its services stopped answering.

@@ -50,6 +50,21 @@ pub(crate) fn find(address: IpAddr) -> io::Result<Option<Link>> {
     Ok(links_with(|own| own.address == address)?.into_iter().min_by_key(|link| !link.works()))
 }
 
+/// The Ethernet link on which this node has the address, or would get it. `name`: the link that cluster.conf names.
+pub(crate) fn locate(address: IpAddr, name: Option<&str>) -> io::Result<Option<Link>> {
+    let mut found = links_with(|own| own.address == address)?;
+    // The name can end with a label.
+    if let Some(name) = name.and_then(|name| name.split(':').next()) {
+        let all = netlink::links()?;
+        found = all.iter().filter(|link| link.name == name).cloned().collect();
+        found.iter_mut().filter(|link| has_lost_uplinks(link, &all, STACK_MAX)).for_each(Link::cut_off);
+    } else if !found.iter().any(Link::has_neighbours) {
+        found = links_with(|own| own.is_in_subnet(address))?;
+    }
+    found.retain(|link| link.is_ethernet() && link.has_neighbours());
+    Ok(found.into_iter().min_by_key(|link| !link.works()))
+}
+
 /// The fault that `monitor_link` reports. `None`: there is no fault, or the kernel query failed.
 pub(crate) fn fault(address: IpAddr) -> Option<String> {
     match find(address) {

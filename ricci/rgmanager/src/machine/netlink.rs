@@ -29,6 +29,7 @@ const IFA_ADDRESS: u16 = 1;
 const IFA_LOCAL: u16 = 2;
 const IFA_BROADCAST: u16 = 4;
 const IFA_F_SECONDARY: u8 = 0x1;
+const IFLA_ADDRESS: u16 = 1;
 const IFLA_IFNAME: u16 = 3;
 const IFLA_LINK: u16 = 5;
 const IFLA_MASTER: u16 = 10;
@@ -100,6 +101,8 @@ pub(crate) struct Link {
     pub(crate) master: Option<u32>,
     /// The link that a VLAN is on, or the other end of a veth, if that is in this network namespace.
     pub(crate) parent: Option<u32>,
+    /// Set if it has an Ethernet address.
+    pub(crate) hardware: Option<[u8; 6]>,
     kind: u16,
     flags: u32,
 }
@@ -119,6 +122,7 @@ impl Link {
             driver: driver.map(|(_, name)| text(name)).unwrap_or_default(),
             master: number(IFLA_MASTER),
             parent: number(IFLA_LINK).filter(|_| value(IFLA_LINK_NETNSID).is_none()),
+            hardware: value(IFLA_ADDRESS).and_then(|bytes| bytes.try_into().ok()),
             kind: number_u16(body, 2)?,
             flags: number_u32(body, 8)?,
         })

@@ -9,6 +9,7 @@ use management::health::diagnosis::{hazards, no_heartbeats};
 use model::agents::sbd;
 use model::attributes::Values;
 use model::conf::services::start_order;
+use model::conf::services::without_fencing::detects_hanging_owner;
 use model::conf::types::{Conf, FenceMethod, Service};
 use model::detection::fast_detection;
 use model::ids::{ConfVersion, NodeName, ServiceName, Time};
@@ -329,10 +330,18 @@ impl EvidenceLedger {
     /// Adds the evidence to a status that has the results of its client checks.
     pub(crate) fn complete(&mut self, status: &mut ClusterStatus, conf: &Conf, attributes: &Values) {
         let (accepted, tasks) = (AcceptedRisk::all(attributes, status.at), TaskMark::all(attributes, status.at));
-        let unprotected = conf.nodes.iter().filter(|node| conf.nodes.len() > 1 && node.methods.is_empty());
+        let needs_fencing = conf.needs_fencing();
+        let unprotected = conf.nodes.iter().filter(|it| needs_fencing && conf.nodes.len() > 1 && it.methods.is_empty());
         let unprotected = unprotected.map(|node| node.name.clone()).collect();
-        let mut cluster =
-            ClusterEvidence { unprotected, fencing: Vec::new(), accepted, tasks, hazards: self.hazards(conf) };
+        let mut cluster = ClusterEvidence {
+            unprotected,
+            fencing: Vec::new(),
+            accepted,
+            tasks,
+            hazards: self.hazards(conf),
+            needs_no_fencing: !needs_fencing,
+            start_alone_ms: conf.start_alone_ms(),
+        };
         for node in status.nodes.iter().filter(|node| node.member == Membership::Member) {
             let methods = conf.node(&node.name).into_iter().flat_map(|node| &node.methods);
             cluster.fencing.extend(methods.filter_map(|method| self.of_method(node, method, status.at)));
@@ -393,6 +402,8 @@ impl EvidenceLedger {
             exceptions: outlook.map(|outlook| outlook.exceptions.clone()).unwrap_or_default(),
             standbys: self.judge_standbys(service, now),
             owner: outlook.and(service.owner.as_ref()).map(|node| self.judge(service, node, now)),
+            skips_fencing: configured.skips_fencing,
+            misses_hanging_owner: configured.skips_fencing && !detects_hanging_owner(configured),
             ..ServiceEvidence::default()
         };
         // Only the answer's standby needs more than its problems, and the status of a large cluster stays small.
@@ -402,7 +413,8 @@ impl EvidenceLedger {
         {
             trial.checks.retain(|check| check.state.is_problem() || check.code == CheckCode::Whole);
         }
-        let has_all = |owner| evidence.successor().is_some() && cluster.fences(owner).is_some();
+        let has_all =
+            |owner| evidence.successor().is_some() && (configured.skips_fencing || cluster.fences(owner).is_some());
         let is_answered = evidence.weak_point.is_some()
             || evidence.failed_everywhere().is_some()
             || (evidence.is_predicted && service.owner.as_ref().is_none_or(has_all));

@@ -275,14 +275,20 @@ const SERVICE: &[Attribute] = &[
         "1: no boot, package or command starts its units on another node.",
     )
     .default("0"),
+    attribute(
+        "require_fencing",
+        Values::OnOff("1", "0"),
+        "0: the service fails over as soon as its addresses stop answering. Only for services without shared data.",
+    )
+    .default("1"),
     attribute("allow_leftovers", Values::OnOff("1", "0"), "1: processes of its units and scripts may outlive a stop.")
         .default("0"),
     text("files", "Changes to these files and folders on the owner are copied to the standbys. Separated by commas."),
     text("files_except", "Paths or names in those that are not copied. An asterisk stands for any text."),
 ];
 
-/// Without the last four, which concern servers.
-const MACHINE: &[Attribute] = SERVICE.split_at(SERVICE.len() - 4).0;
+/// Without the last five, which concern servers.
+const MACHINE: &[Attribute] = SERVICE.split_at(SERVICE.len() - 5).0;
 
 /// Attributes of `<require>` and `<prefer>`.
 const CONDITION: &[Attribute] = &[
@@ -729,6 +735,12 @@ pub const ELEMENTS: &[Element] = &[
                 "After quorum is lost, a node reboots if its services have not stopped within this time. Default: \
                     never.",
             ),
+            attribute(
+                "start_alone_after",
+                Values::Duration,
+                "If one of two nodes boots alone, it starts the services with require_fencing=\"0\" after this time.",
+            )
+            .default("30"),
             attribute(
                 "retry_starts",
                 Values::OnOff("1", "0"),

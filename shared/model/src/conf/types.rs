@@ -322,6 +322,9 @@ pub struct Service {
     /// `allow_leftovers`: processes of its units and scripts may outlive a stop.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allows_leftovers: bool,
+    /// `require_fencing="0"`: it fails over as soon as its addresses no longer answer (`services::without_fencing`).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_fencing: bool,
     /// `files` and `files_except`.
     #[serde(default, skip_serializing_if = "service_files::FileSet::is_empty")]
     pub files: service_files::FileSet,
@@ -441,6 +444,9 @@ pub struct Rm {
     /// `retry_starts="0"`: as in RHEL 6, a service that failed to start on every node is not tried again after a pause.
     #[serde(default)]
     pub stay_stopped: bool,
+    /// `start_alone_after`; see `Conf::start_alone_ms`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_alone_ms: Option<u64>,
 }
 
 impl Service {
@@ -463,6 +469,7 @@ impl Service {
             hard_recovery: false,
             guards_starts: false,
             allows_leftovers: false,
+            skips_fencing: false,
             files: service_files::FileSet::default(),
             targets: None,
             copies: false,

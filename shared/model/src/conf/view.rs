@@ -15,6 +15,7 @@ use super::finding::{ConfLocation, Finding, Severity};
 use super::index::Index;
 use super::services::placement::{self, APART, PREFER, REQUIRE, ServiceRules, Size, TOGETHER};
 use super::services::service_files::{EXCEPT, FILES, FileSet};
+use super::services::without_fencing::{REQUIRE_FENCING, START_ALONE_AFTER};
 use super::services::{client_checks, databases, overlap, prerequisites, replicated, tags};
 use super::types::{
     ActionOverride, Cman, Conf, Domain, FenceDaemon, FenceDevice, FenceInstance, FenceMethod, GlobalResource,
@@ -363,6 +364,7 @@ impl Reader<'_> {
                     .text(*rm, "quorum_loss_reboot")
                     .map(parse_duration_ms)
                     .filter(|limit| *limit > 0),
+                start_alone_ms: self.text(*rm, START_ALONE_AFTER).map(parse_duration_ms).filter(|wait| *wait > 0),
                 stay_stopped: self.text(*rm, "retry_starts").is_some_and(|text| !is_true(text)),
                 log_level: self.number(*rm, "log_level").filter(|level| *level < PRIORITIES.len()),
             },
@@ -434,6 +436,9 @@ impl Reader<'_> {
             hard_recovery: attribute("hardrecovery").is_some_and(is_true),
             guards_starts: attribute(GUARD_STARTS).is_some_and(is_true),
             allows_leftovers: attribute(ALLOW_LEFTOVERS).is_some_and(is_true),
+            // Any other word keeps the fencing.
+            skips_fencing: attribute(REQUIRE_FENCING)
+                .is_some_and(|text| matches!(text.trim().to_ascii_lowercase().as_str(), "0" | "no" | "off" | "false")),
             files: attribute(FILES)
                 .map(|paths| FileSet::read(paths, attribute(EXCEPT).unwrap_or_default()))
                 .unwrap_or_default(),

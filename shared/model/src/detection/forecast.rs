@@ -8,7 +8,8 @@ use crate::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
 use crate::agents::sbd::SbdUse;
 use crate::conf::cluster::corosync;
 use crate::conf::cluster::watchdog::{self, QDEVICE_TIMEOUT_MS};
-use crate::conf::types::{Conf, FenceInstance, FenceMethod, Node};
+use crate::conf::services::without_fencing::detects_hanging_owner;
+use crate::conf::types::{Conf, FenceInstance, FenceMethod, Node, Service};
 use crate::detection::fast_detection;
 use crate::ids::NodeName;
 use crate::sentence;
@@ -16,6 +17,9 @@ use crate::sentence::Sentence;
 
 /// One run of a fence agent against a device that answers at once (docs/measurements.md).
 const AGENT_MS: u64 = 150;
+/// Without fencing: the probes for the addresses of a silent owner, and the client checks of one that hangs.
+const PROBES_MS: u64 = 200;
+const HANG_CHECKS_MS: u64 = 700;
 /// Defaults of the fence agents, in seconds.
 const POWER_TIMEOUT_S: u64 = 20;
 const KDUMP_TIMEOUT_S: u64 = 60;
@@ -82,7 +86,7 @@ pub struct FencingTimes {
     pub is_detected_early: bool,
     /// From then on, services start on other nodes.
     pub fenced_ms: u64,
-    /// The fence method that succeeds.
+    /// The fence method that succeeds. Empty if the services of the node do not wait for fencing.
     pub method: String,
 }
 
@@ -108,9 +112,7 @@ impl FencingTimes {
         } else {
             corosync::detection_ms(conf)
         };
-        // A quorum device votes when it has dropped the silent node, after 1.2 times its timeout.
-        let timeout_ms = watchdog::quorum_device(conf).map(|device| device.timeout_ms.unwrap_or(QDEVICE_TIMEOUT_MS));
-        let detected_ms = membership_ms.max(timeout_ms.unwrap_or(0).saturating_mul(6) / 5);
+        let detected_ms = membership_ms.max(vote_ms(conf));
         // No head start is given to a node that is off.
         let delay_ms =
             if is_reported { conf.fence_daemon.post_fail_delay_s.saturating_mul(1000) } else { given.delay_ms };
@@ -121,15 +123,39 @@ impl FencingTimes {
         Some(Self { detected_ms, is_detected_early, fenced_ms, method: method.name.clone() })
     }
 
+    /// For a node whose `services` all fail over without fencing. `None` if one of them would stay on a hanging node.
+    pub fn without_fencing(conf: &Conf, services: &[&Service], failure: NodeFailure) -> Option<Self> {
+        let wait_ms = match failure {
+            NodeFailure::PowerOff | NodeFailure::PlugPulled => PROBES_MS,
+            NodeFailure::Hang if services.iter().all(|it| detects_hanging_owner(it)) => PROBES_MS + HANG_CHECKS_MS,
+            NodeFailure::Hang => return None,
+        };
+        let detected_ms = corosync::detection_ms(conf).max(vote_ms(conf));
+        let fenced_ms = detected_ms.saturating_add(wait_ms);
+        Some(Self { detected_ms, is_detected_early: false, fenced_ms, method: String::new() })
+    }
+
+    pub fn uses_fencing(&self) -> bool {
+        !self.method.is_empty()
+    }
+
     /// How the failure is detected and fenced.
     pub fn how(&self) -> Sentence {
         let (time, method) = (seconds(self.detected_ms), &self.method);
-        if self.is_detected_early {
+        if !self.uses_fencing() {
+            sentence!("detected by timeout after {time} s, without fencing", time)
+        } else if self.is_detected_early {
             sentence!("detected by the fence device after {time} s, fenced with {method}", time, method)
         } else {
             sentence!("detected by timeout after {time} s, fenced with {method}", time, method)
         }
     }
+}
+
+/// A quorum device votes when it has dropped the silent node, after 1.2 times its timeout.
+fn vote_ms(conf: &Conf) -> u64 {
+    let timeout_ms = watchdog::quorum_device(conf).map(|device| device.timeout_ms.unwrap_or(QDEVICE_TIMEOUT_MS));
+    timeout_ms.unwrap_or(0).saturating_mul(6) / 5
 }
 
 /// The first method with devices that succeeds, and the time until then.
@@ -254,6 +280,22 @@ mod tests {
         let slow = "<fence_daemon fast_detection='0' post_fail_delay='3'/>";
         assert_eq!(times(slow, &["pdu"], None), ["pdu 9480"; 3]);
         assert_eq!(times("<qdevice host='q'/>", &["pdu"], None), ["pdu 12150"; 3]);
+    }
+
+    #[test]
+    fn without_fencing_a_hanging_owner_is_replaced_only_with_a_client_check() {
+        let times = |check: &str| {
+            let conf = crate::conf::load_view(&format!(
+                "<cluster name='c' config_version='1'><totem token='3000'/><rm><service name='web' require_fencing='0'>\
+                 <ip address='192.0.2.80'/>{check}</service></rm></cluster>"
+            ))
+            .unwrap();
+            let estimate = |failure| FencingTimes::without_fencing(&conf, &[&conf.services[0]], failure);
+            NodeFailure::ALL.map(|failure| estimate(failure).map(|it| it.fenced_ms - it.detected_ms))
+        };
+        assert_eq!(times("<clientcheck type='http'/>"), [Some(200), Some(900), Some(200)]);
+        assert_eq!(times("<clientcheck type='http' on_failure='report'/>"), [Some(200), None, Some(200)]);
+        assert_eq!(times(""), [Some(200), None, Some(200)]);
     }
 
     #[test]

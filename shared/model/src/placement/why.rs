@@ -12,7 +12,7 @@ use crate::placement::{NodeRating, RatingLevel};
 use crate::rhel6_text::ServiceState;
 use crate::sentence;
 use crate::sentence::Sentence;
-use crate::status::{Command, DatabaseReason, Fact, Failure, Reason, Refusal, RequestStatus};
+use crate::status::{AddressReason, Command, DatabaseReason, Fact, Failure, Reason, Refusal, RequestStatus};
 
 /// The explanation of one service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -52,7 +52,7 @@ impl Explanation {
             Reason::NodeLost { node: name } if awaits_daemon && self.state == ServiceState::Recoverable => {
                 sentence!("rgmanager on {name} is not running; its services are not checked", name)
             }
-            reason => reason.sentence(),
+            reason => self.tests.iter().find_map(Test::cut_off_owner).unwrap_or(reason).sentence(),
         }
     }
 
@@ -152,6 +152,13 @@ pub enum Test {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         awaits_daemon: bool,
     },
+    /// Replaces `AllFenced` for a service with `require_fencing="0"`.
+    WithoutFencing {
+        /// What keeps another node from taking over.
+        waits_for: Option<Reason>,
+    },
+    /// Replaces `Quorate` for such a service on a node that has booted alone.
+    StartedAlone,
     /// Whether the service is disabled, by an operator or by `autostart`.
     Enabled {
         disabled: bool,
@@ -261,12 +268,20 @@ pub enum Test {
 }
 
 impl Test {
+    /// The reason that says that the owner is cut off, and still answers.
+    fn cut_off_owner(&self) -> Option<&Reason> {
+        let Self::WithoutFencing { waits_for } = self else { return None };
+        waits_for.as_ref().filter(|it| matches!(it, Reason::WithoutFencing { why: AddressReason::StillAnswers, .. }))
+    }
+
     /// Effect of the check on starting the service.
     pub fn outcome(&self) -> TestOutcome {
         let passes = |holds: bool| if holds { TestOutcome::Passes } else { TestOutcome::Blocks };
         match self {
             Self::Quorate { quorate, .. } => quorate.map_or(TestOutcome::Unknown, passes),
             Self::AllFenced { waits_for, .. } => passes(waits_for.is_empty()),
+            Self::WithoutFencing { waits_for } => passes(waits_for.is_none()),
+            Self::StartedAlone => TestOutcome::Told,
             Self::Enabled { disabled, .. } => passes(!disabled),
             Self::Frozen { frozen } => passes(!frozen),
             Self::Locked { locked } => passes(!locked),
@@ -295,7 +310,8 @@ impl Test {
     /// Short name of the check.
     pub fn name(&self) -> &'static str {
         match self {
-            Self::Quorate { .. } => "quorate",
+            Self::Quorate { .. } | Self::StartedAlone => "quorate",
+            Self::WithoutFencing { .. } => "without fencing",
             Self::AllFenced { .. } => "fencing complete",
             Self::Enabled { .. } => "enabled",
             Self::Frozen { .. } => "not frozen",
@@ -353,6 +369,11 @@ impl Test {
                 "{nodes} stopped responding and must be fenced first (status: fence_tool ls; if the node is off, run fence_ack_manual)",
                 nodes = list(waits_for)
             ),
+            Self::WithoutFencing { waits_for: Some(reason) } => reason.sentence(),
+            Self::WithoutFencing { waits_for: None } => {
+                sentence!("the service fails over when its owner no longer answers for the floating IP")
+            }
+            Self::StartedAlone => sentence!("this node has started alone; the service runs without quorum"),
             Self::Enabled { disabled: true, autostart: true } => {
                 sentence!("the service is disabled (to enable: clusvcadm -e)")
             }

@@ -29,6 +29,12 @@ pub struct ClusterEvidence {
     /// The tasks that hold a claim, or have stopped and left something behind.
     pub tasks: Vec<TaskMark>,
     pub hazards: Vec<Hazard>,
+    /// There are services, and none of them waits for fencing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub needs_no_fencing: bool,
+    /// How long one of two nodes waits for the other before it starts the services without fencing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start_alone_ms: Option<u64>,
 }
 
 /// A state of a member that stops nothing now, but will at its next boot or failure.
@@ -93,6 +99,12 @@ pub struct ServiceEvidence {
     pub owner: Option<NodeTrial>,
     /// Evidence has been missing for longer than a start or a change explains.
     pub is_overdue: bool,
+    /// It has `require_fencing="0"`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub skips_fencing: bool,
+    /// It skips fencing, and has no client check that would reveal an owner that hangs while its kernel answers.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub misses_hanging_owner: bool,
 }
 
 /// The result of trying the start of a service on a node, without starting it.
@@ -209,6 +221,18 @@ impl ServiceEvidence {
 }
 
 impl ClusterStatus {
+    /// Whether there are services, and none of them waits for fencing.
+    pub fn needs_no_fencing(&self) -> bool {
+        self.evidence.as_ref().is_some_and(|evidence| evidence.needs_no_fencing)
+    }
+
+    /// Whether one of two nodes has booted without the other, and runs the services that need no fencing.
+    pub fn has_started_alone(&self) -> bool {
+        let can_start_alone = self.evidence.as_ref().is_some_and(|evidence| evidence.start_alone_ms.is_some());
+        let is_alone = self.nodes.iter().filter(|node| node.online).count() == 1;
+        can_start_alone && is_alone && !self.quorum.quorate && self.phase == super::Phase::Member
+    }
+
     /// The checks of the standby that would get the service, with the files in which it differs.
     pub fn checks_of_successor(&self, service: &ServiceStatus) -> Vec<CheckResult> {
         let Some(trial) = service.evidence.as_ref().and_then(|evidence| evidence.successor()) else {
@@ -227,6 +251,10 @@ impl ClusterStatus {
         let evidence = service.evidence.as_ref().filter(|evidence| evidence.moving_fault().is_none());
         let Some((evidence, trial)) = evidence.and_then(|it| Some((it, it.successor()?))) else { return Vec::new() };
         let mut all = Vec::new();
+        let is_unfenced = |node: &&NodeName| self.evidence.as_ref().is_none_or(|it| it.fences(node).is_none());
+        if let Some(node) = service.owner.as_ref().filter(|_| evidence.misses_hanging_owner).filter(is_unfenced) {
+            all.push(sentence!("{node} hangs and its kernel still answers, which only a client check detects", node));
+        }
         // A failover goes to the best standby whatever its checks say, and continues only if the start fails there.
         for NodeTrial { node, .. } in evidence.standbys.iter().take_while(|it| it.node != trial.node) {
             all.push(sentence!("it starts on {node}, whose checks have not passed", node));
@@ -251,6 +279,19 @@ impl ServiceStatus {
         let waits = |state| state == ClientCheckState::Waiting && !self.frozen;
         matches!(self.state, ServiceState::Started | ServiceState::Checking | ServiceState::Migrating)
             && !self.checks.iter().any(|check| check.state.is_failed() || waits(check.state))
+    }
+
+    /// Whether it is enabled and has `require_fencing="0"`.
+    pub fn skips_fencing(&self) -> bool {
+        self.evidence.as_ref().is_some_and(|evidence| evidence.skips_fencing)
+    }
+
+    /// The node that is cut off from the cluster, and still answers for the addresses of the service.
+    pub fn cut_off_owner(&self) -> Option<&NodeName> {
+        match &self.waits_for {
+            Some(super::Reason::WithoutFencing { node, why: super::AddressReason::StillAnswers }) => Some(node),
+            _ => None,
+        }
     }
 
     /// Whether it is meant to run.

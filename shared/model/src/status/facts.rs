@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{DatabaseReason, FenceConfirmationKind, MoreTargets};
+use super::{AddressReason, DatabaseReason, FenceConfirmationKind, MoreTargets};
 use crate::agents::footprint::ServiceConflict;
 use crate::ids::{ConfVersion, NodeName, ResourceName, ServiceName, Time};
 use crate::sentence;
@@ -236,6 +236,11 @@ pub enum Reason {
     Demoted {
         node: NodeName,
     },
+    /// The service has `require_fencing="0"`, so its addresses decide.
+    WithoutFencing {
+        node: NodeName,
+        why: AddressReason,
+    },
     /// The selected node and the deciding criterion.
     Placed {
         node: NodeName,
@@ -332,6 +337,7 @@ impl Reason {
                     sentence!("{node} is assumed to be off (clean_start or skip_undefined)", node)
                 }
             },
+            Self::WithoutFencing { node, why } => why.sentence(node),
             Self::CheckFailed { node, resource } => sentence!("{resource} failed its check on {node}", resource, node),
             Self::StartFailed { node, resource } => sentence!("{resource} failed to start on {node}", resource, node),
             Self::StopFailed { node, resource } => {

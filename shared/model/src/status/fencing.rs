@@ -74,6 +74,19 @@ pub fn fencing_advice(name: &NodeName, member: Membership, step: FencingStep, la
     }
 }
 
+/// Replaces `fencing_advice` in a cluster in which no service needs fencing.
+pub fn advice_without_fencing(name: &NodeName, step: FencingStep, last: Option<&FenceAttempt>) -> Sentence {
+    match step {
+        FencingStep::NoMethod | FencingStep::NoQuorum | FencingStep::Unwitnessed => {
+            sentence!("No service waits for fencing. Power on {name} or repair its network; it then rejoins.", name)
+        }
+        _ if last.is_some_and(|last| !last.succeeded) => {
+            sentence!("No service waits for fencing, but it has failed. Check the fence device and its login.")
+        }
+        _ => sentence!("No action needed: {name} will be fenced, and no service waits for that.", name),
+    }
+}
+
 /// The armed watchdog of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WatchdogStatus {

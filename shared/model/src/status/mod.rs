@@ -16,6 +16,7 @@ pub mod risks;
 mod services;
 pub mod task_marks;
 mod weak_points;
+mod without_fencing;
 
 use std::collections::BTreeMap;
 
@@ -42,7 +43,7 @@ pub use evidence::{
 pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};
 pub use fencing::{
     FENCE_PROOF_LIFE_MS, FenceAttempt, FenceConfirmationKind, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict,
-    FencingStatus, FencingStep, WatchdogStatus, fencing_advice,
+    FencingStatus, FencingStep, WatchdogStatus, advice_without_fencing, fencing_advice,
 };
 pub use prerequisites::{
     ApplicationFault, ApplicationStatus, FolderCopy, FolderProtection, FolderReport, FolderState, FolderStatus,
@@ -53,6 +54,7 @@ pub use services::{
     Failure, NodeReadiness, ReadyState, RequestStatus, ResourceState, ResourceStatus, ServiceStatus, with_cause,
 };
 pub use weak_points::{Fault, WeakPoint, WeakPointCause};
+pub use without_fencing::AddressReason;
 
 /// The whole cluster as one member sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -20,7 +20,7 @@ impl Sim {
     /// A copy starts only with quorum, in the failover domain, and while the service has no owner.
     pub(crate) fn check_copy_start(&mut self, id: NodeId, run: &Run) {
         let (name, conf) = (&run.service, self.conf_in_force(id));
-        let state = self.daemon(id).and_then(|daemon| daemon.engine.replicated().filter(|_| daemon.quorate_told));
+        let state = self.daemon(id).and_then(|daemon| daemon.engine.replicated().filter(|_| self.may_start(id, name)));
         let is_allowed = state.zip(conf).is_some_and(|(state, conf)| {
             let is_ownerless = state.services.get(name).is_some_and(|record| record.owner.is_none());
             is_ownerless && conf.service(name).is_some_and(|service| service.copies && is_in_domain(&conf, service, id))

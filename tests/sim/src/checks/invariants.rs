@@ -52,7 +52,7 @@ impl Sim {
         if let Decision::Start { service, on, .. } = &decide.decision {
             let clean = state.members.get(on).is_some_and(|member| member.clean && !member.goodbye);
             let claimed = state.members.iter().find(|(_, member)| member.claims.contains_key(service));
-            if let Some(lost) = state.lost.keys().next() {
+            if let Some(lost) = state.lost.keys().next().filter(|_| !self.skips_fencing(id, service)) {
                 wrong = Some(format!("{service} is to be started on n{on} although n{lost} is lost and not fenced"));
             } else if !clean {
                 wrong = Some(format!("{service} is to be started on n{on}, which is not a clean member"));
@@ -139,7 +139,8 @@ impl Sim {
     /// other nodes of the failover domain.
     fn check_overlap(&mut self, id: NodeId, run: &Run) {
         let (service, conf) = (&run.service, self.conf_in_force(id));
-        let state = self.daemon(id).and_then(|daemon| daemon.engine.replicated().filter(|_| daemon.quorate_told));
+        let state =
+            self.daemon(id).and_then(|daemon| daemon.engine.replicated().filter(|_| self.may_start(id, service)));
         let record = state.and_then(|state| state.services.get(service));
         // Its copies start before it has an owner.
         let promotes = conf.as_ref().and_then(|conf| conf.service(service)).is_some_and(|it| it.promotes());
@@ -156,11 +157,16 @@ impl Sim {
     fn check_start(&mut self, id: NodeId, run: &Run) {
         let service = &run.service;
         let others: Vec<NodeId> = self.nodes.keys().copied().filter(|other| *other != id).collect();
-        if let Some(other) = others.into_iter().find(|other| self.is_busy_alone(*other, &run.instance)) {
+        if self.skips_fencing(id, service) {
+            self.begin_to_watch_holders();
+        }
+        let runs_it =
+            |other: &NodeId| self.is_busy_alone(*other, &run.instance) && !self.may_run_twice(id, *other, run);
+        if let Some(other) = others.into_iter().find(runs_it) {
             self.violate(|| format!("{service} is being started on n{id} while it runs on n{other}"));
         }
         let Some(daemon) = self.daemon(id) else { return };
-        if !daemon.quorate_told {
+        if !self.may_start(id, service) {
             return self.violate(|| format!("n{id} starts {service} without quorum"));
         }
         let Some(state) = daemon.engine.replicated() else {

@@ -69,6 +69,17 @@ impl MessageAdapter<'_> {
                 }
                 one(from, Message::Report(report))
             }
+            Message::Addresses { report, .. } => {
+                let (service, record) = self.service();
+                let epoch = self.epoch(record.epoch);
+                one(from, Message::Addresses { incarnation: self.incarnation_of(from), service, epoch, report })
+            }
+            Message::Yielded { at, generation, .. } => {
+                let (service, record) = self.service_that(|record| record.owner.is_some());
+                let from = record.owner.unwrap_or(from);
+                let incarnation = self.incarnation_of(from);
+                one(from, Message::Yielded { at, incarnation, service, to: self.node(), generation })
+            }
             Message::FenceReport(mut report) => {
                 let victims: Vec<_> =
                     self.state.lost.iter().map(|(id, lost)| (*id, lost.attempt, lost.running)).collect();
@@ -304,7 +315,7 @@ impl MessageAdapter<'_> {
         }
         let mut view = self.view;
         view.0 ^= u64::from(flaw == 6);
-        told.push((self.member(), Message::Found { at, view, members }));
+        told.push((self.member(), Message::Found { at, view, members, is_alone: flaw == 7 }));
         told
     }
 

@@ -154,6 +154,7 @@ impl Sim {
                 self.offers.insert(offer.0, true);
             }
             Action::Publish(fact) => self.publish(id, fact),
+            Action::Addresses(job) => self.run_address_job(id, pid, *job),
             Action::FeedWatchdog { until } => self.lease_watchdog(id, until),
             Action::Reboot { .. } => {
                 self.power_off(id);

@@ -101,6 +101,11 @@ fn copy_that_stops_before_its_users_is_detected() {
 }
 
 #[test]
+fn failover_of_a_disk_without_fencing_is_detected() {
+    assert!(is_detected(&Options::default().plant(Defect::UnfencedDisks), 0..300, "while it runs on"));
+}
+
+#[test]
 fn too_short_wait_for_a_watchdog_is_detected() {
     let options = Options::default().plant(Defect::LateWatchdogs(12_000));
     assert!(is_detected(&options, 0..100, "its watchdog has not reset it"));

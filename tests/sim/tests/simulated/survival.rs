@@ -379,6 +379,19 @@ fn outlook_names_the_standbys_or_the_weak_point() {
 }
 
 #[test]
+fn forecast_without_fencing_needs_a_client_check_for_a_node_that_hangs() {
+    let times = |check: &str| {
+        let rm = format!("<service name='web' require_fencing='0'><ip address='192.0.2.80/24'/>{check}</service>");
+        let sim = Cluster { nodes: 2, top: TWO_NODE, links: 1, methods: String::new(), rm }.start();
+        let survival = search(&sim, &SurvivalQuery::default());
+        let slowest = forecast::slowest(&survival.forecasts);
+        Vec::from_iter(slowest.iter().map(|it| it.recovery.as_ref().map(forecast::FencingTimes::uses_fencing)))
+    };
+    assert_eq!(times(""), [Some(false), None, Some(false)]);
+    assert_eq!(times("<clientcheck type='http'/>"), [Some(false); 3]);
+}
+
+#[test]
 fn forecast_uses_the_measured_time_of_a_slow_board() {
     let sim = Cluster::sound().start();
     let (engine, mut forecast) = (engine_of(&sim, 1), search(&sim, &SurvivalQuery::default()).forecasts.remove(0));

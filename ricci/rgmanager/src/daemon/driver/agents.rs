@@ -15,6 +15,7 @@ use crate::resources::plan;
 use crate::resources::run::{self, OCF_SUCCESS, RunResult};
 use crate::resources::started_services::StartRecords;
 use crate::resources::timeouts::Times;
+use crate::without_fencing;
 
 /// Size limit of an agent's output, which is logged and, after a failure, sent to all members. The engine keeps 2,000
 /// bytes, including the line with the cause.
@@ -74,6 +75,9 @@ impl Driver {
             return plan::plan(id, run, is_probe, &self.agents.times).map(|mut spec| {
                 // A switch that reboots takes the carrier with it.
                 spec.link_of.take_if(|_| self.conf.model.as_ref().is_some_and(|conf| conf.totem.work.is_some()));
+                if self.conf.model.as_ref().is_some_and(|conf| conf.skips_fencing(&run.service)) {
+                    without_fencing::adapt_run(&mut spec);
+                }
                 spec.allows_leftovers = self.servers.with_leftovers.contains(&run.service);
                 self.agents.runs.start(spec);
             });

@@ -70,6 +70,7 @@ impl Driver {
         self.files.follow(&conf);
         self.evidence.follow(&conf);
         self.client_checks.follow(&conf);
+        self.addresses.follow(&conf);
         let mut connectivity = conf.connectivity.clone();
         connectivity.lost_after_ms = connectivity.lost_after_ms.saturating_add(conf.totem.work_ms());
         self.targets.follow(&connectivity);

@@ -70,6 +70,7 @@ use crate::resources::replicas::{ReplicaRequest, Replicas};
 use crate::resources::run::RunResult;
 use crate::resources::started_services::StartRecords;
 use crate::resources::timeouts;
+use crate::without_fencing::AddressWorker;
 
 /// Reports of agents, fencing and disk that wait for the loop. A full channel delays only the sender.
 const REPORTS_MAX: usize = 1024;
@@ -110,6 +111,7 @@ pub(crate) struct Reports {
     questions: mpsc::Receiver<Question>,
     notices: mpsc::Receiver<ResourceNotice>,
     targets: mpsc::Receiver<TargetReport>,
+    addresses: mpsc::Receiver<Event>,
     alarms: mpsc::Receiver<alarms::AlarmReport>,
     client_checks: mpsc::Receiver<client_checks::Update>,
     appeared: broadcast::Receiver<NodeChange>,
@@ -199,6 +201,7 @@ enum LoopEvent {
     Databases,
     Errand(ReplicaRequest),
     Targets(TargetReport),
+    Addresses(Event),
     Alarms(alarms::AlarmReport),
     ClientChecks(client_checks::Update),
     /// `None`: changes were missed.
@@ -241,6 +244,7 @@ pub(crate) struct Driver {
     reported: WatchdogReportState,
     watched: KernelWatch,
     targets: Targets,
+    addresses: AddressWorker,
     alarms: Alarms,
     client_checks: ClientChecks,
     evacuation: Evacuation,
@@ -267,6 +271,7 @@ impl Driver {
         let (done_beside, beside) = mpsc::channel(REPORTS_MAX);
         let (watched, notices) = kernel_events::start(options.cgroups.clone())?;
         let (targets, seen) = Targets::new(clock);
+        let (addresses, address_events) = AddressWorker::new(options.paths.corosync_key());
         let (alarms, alarm_reports) = Alarms::new(clock, &options);
         let (client_checks, check_updates) = ClientChecks::new(clock, options.places.secrets.clone());
         let detected = done_beside.clone();
@@ -280,6 +285,7 @@ impl Driver {
             questions,
             notices,
             targets: seen,
+            addresses: address_events,
             alarms: alarm_reports,
             client_checks: check_updates,
             appeared: watched.appeared(),
@@ -320,6 +326,7 @@ impl Driver {
             reported: WatchdogReportState::default(),
             watched,
             targets,
+            addresses,
             alarms,
             client_checks,
             evacuation: Evacuation::default(),
@@ -440,6 +447,7 @@ impl Driver {
             Some(question) = reports.questions.recv() => LoopEvent::Question(question),
             Some(notice) = reports.notices.recv() => LoopEvent::Notice(notice),
             Some(seen) = reports.targets.recv() => LoopEvent::Targets(seen),
+            Some(event) = reports.addresses.recv() => LoopEvent::Addresses(event),
             Some(report) = reports.alarms.recv() => LoopEvent::Alarms(report),
             Some(update) = reports.client_checks.recv() => LoopEvent::ClientChecks(update),
             // The channel stays open as long as `watched` exists.
@@ -480,6 +488,12 @@ impl Driver {
                 self.happen(Event::Noticed { service, resource, evidence });
             }
             LoopEvent::Targets(TargetReport { targets, silent }) => self.happen(Event::TargetsSeen { targets, silent }),
+            LoopEvent::Addresses(mut event) => {
+                if let Event::AddressesProbed { service, result, .. } = &mut event {
+                    result.clients = self.client_checks.response(service);
+                }
+                self.happen(event);
+            }
             LoopEvent::Alarms(report) => {
                 if self.alarms.take(report, &self.clients.feed.status()) {
                     self.status_changes();
@@ -600,6 +614,7 @@ impl Driver {
             Action::RunFence { id, victim, method } => self.run_fence(id, &victim, method),
             Action::QueryGuest { victim, devices } => self.query_guest(victim, devices),
             Action::QueryLeave { node, query } => self.query_leave(node, query),
+            Action::Addresses(job) => self.addresses.run(*job),
             Action::FeedWatchdog { until } => self.lease_watchdog(until),
             Action::Reboot { services, reason } => {
                 // If the reboot fails, the watchdog resets the node.

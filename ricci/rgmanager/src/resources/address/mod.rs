@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use self::late_connections::PacketCapture;
-pub(crate) use self::remove::remove_leftover;
+pub(crate) use self::remove::{remove_at_once, remove_leftover};
 use super::paths::AGENT_STATE;
 use super::run::{RunSpec, Runner, essentials};
 use crate::machine::netlink;
@@ -117,6 +117,11 @@ pub(super) async fn end_announcements(spec: &RunSpec) {
     if let Some(IpAddr::V4(address)) = probe::address_of(spec) {
         end_announcement(address).await;
     }
+}
+
+/// Like `end_announcements`, without waiting.
+pub(crate) fn cancel_announcement(address: Ipv4Addr) {
+    announcements().get(&address).into_iter().for_each(|(stop, _)| stop.cancel());
 }
 
 async fn end_announcement(address: Ipv4Addr) {

@@ -46,6 +46,21 @@ fn remove(spec: &RunSpec, address: IpAddr) -> io::Result<()> {
     Ok(())
 }
 
+/// Removes an address that another node holds too, before its server and its agent have stopped. Returns whether it was
+/// here.
+pub(crate) fn remove_at_once(address: IpAddr) -> io::Result<bool> {
+    let all = netlink::addresses()?;
+    let mut was_here = false;
+    for own in all.iter().filter(|own| own.address == address) {
+        let is_its_link = |link: &Link| link.index == own.index && link.has_neighbours();
+        let Some(link) = netlink::links()?.into_iter().find(is_its_link) else { continue };
+        keep_secondaries(own, &all, &link)?;
+        netlink::remove(own)?;
+        was_here = true;
+    }
+    Ok(was_here)
+}
+
 fn parameter<'a>(spec: &'a RunSpec, name: &str) -> Option<&'a str> {
     spec.parameters.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
 }

@@ -257,6 +257,7 @@ fn service_attributes(service: &Service) -> Attributes {
         ("hardrecovery", Some(u8::from(service.hard_recovery).to_string())),
         ("guard_starts", service.guards_starts.then(|| "1".to_owned())),
         ("allow_leftovers", service.allows_leftovers.then(|| "1".to_owned())),
+        ("require_fencing", service.skips_fencing.then(|| "0".to_owned())),
         ("files", service_files::write_paths(&service.files.paths)),
         ("files_except", service_files::write_paths(&service.files.except)),
         ("targets", service.targets.as_ref().map(|targets| targets.join(","))),

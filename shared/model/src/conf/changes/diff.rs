@@ -15,6 +15,7 @@ use crate::conf::secrets::sealed::referred;
 use crate::conf::services::client_checks::ClientCheck;
 use crate::conf::services::placement::{Dimension, PlacementRule, Size, write_names};
 use crate::conf::services::tags;
+use crate::conf::services::without_fencing::START_ALONE_DEFAULT_MS;
 use crate::conf::types::{
     Conf, Domain, FenceDevice, FenceInstance, FenceMethod, GlobalResource, Node, Resource, Rm, Service,
 };
@@ -247,6 +248,8 @@ fn diff_cluster(changes: &mut Changes, old: &Conf, new: &Conf) {
     changes.compare("rm", "watchdog", &shown(&old.rm.watchdog), &shown(&new.rm.watchdog));
     let limit = |rm: &Rm| rm.quorum_loss_reboot_ms.map_or_else(|| "never".to_owned(), |ms| format!("{} s", ms / 1000));
     changes.compare("rm", "reboot after a loss of quorum", &limit(&old.rm), &limit(&new.rm));
+    let wait_s = |rm: &Rm| rm.start_alone_ms.unwrap_or(START_ALONE_DEFAULT_MS) / 1000;
+    changes.compare("rm", "wait of a node that boots alone (s)", &wait_s(&old.rm), &wait_s(&new.rm));
 }
 
 fn diff_node(changes: &mut Changes, subject: &Value, old: &Node, new: &Node) {

@@ -286,15 +286,26 @@ fn check_kdump(ctx: &mut Context<'_>) {
 }
 
 fn check_nodes_can_be_fenced(ctx: &mut Context<'_>) {
+    let conf = ctx.reading.conf.as_ref();
+    if conf.is_some_and(|conf| !conf.needs_fencing()) {
+        return;
+    }
+    let is_mixed = conf.is_some_and(|conf| conf.services_without_fencing().next().is_some());
     for node in ctx.document.select("/cluster/clusternodes/clusternode") {
         let fence = ctx.document.child(node, "fence");
         if fence.and_then(|fence| ctx.document.child(fence, "method")).is_none() {
             let name = ctx.text(node, "name").unwrap_or_default();
-            let text = sentence!(
-                "node {name} has no fence method: if it fails, its services stay down until an administrator confirms \
-                    that the node is off",
-                name
-            );
+            let text = match is_mixed {
+                true => sentence!(
+                    "node {name} has no fence method: if it fails, the services that need fencing stay down",
+                    name
+                ),
+                false => sentence!(
+                    "node {name} has no fence method: if it fails, its services stay down until an administrator \
+                        confirms that the node is off",
+                    name
+                ),
+            };
             ctx.warning(
                 "node-not-fenced",
                 ctx.document.place(node),

@@ -67,6 +67,7 @@ pub(super) fn check(document: &Document, reading: &LocatedConf) -> Vec<Finding> 
         services::replicated::RULES,
         services::cloud_addresses::RULES,
         services::placement::RULES,
+        services::without_fencing::RULES,
         secrets::RULES,
         spelling::RULES,
     ];

@@ -7,6 +7,7 @@ use crate::conf::cluster::links::port;
 use crate::conf::cluster::qdevice::Qdevice;
 use crate::conf::document::ElementId;
 use crate::conf::elements::{Values, find};
+use crate::conf::services::without_fencing::SHORT_TOKEN_MS;
 use crate::sentence;
 
 pub(super) const RULES: &[Rule] = &[
@@ -207,6 +208,7 @@ fn check_times(ctx: &mut Context<'_>) {
     };
     let place = ctx.document.attribute_place(totem, "token");
     let token = times.usual_token_ms();
+    let can_fence = conf.nodes.iter().any(|node| !node.methods.is_empty());
     if !(TOKEN_MS_MIN..=TIME_MS_MAX).contains(&token) {
         let text = sentence!(
             "token=\"{token}\" means {token} ms; corosync accepts {min} to {max} ms",
@@ -215,15 +217,14 @@ fn check_times(ctx: &mut Context<'_>) {
             max = TIME_MS_MAX
         );
         ctx.error("token-range", place, text, "enter the time in milliseconds, for example 3000 for 3 s");
-    } else if token < TOKEN_MS_SAFE {
+    } else if token < if can_fence { TOKEN_MS_SAFE } else { SHORT_TOKEN_MS } {
         let text =
             sentence!("token is {token} ms: a node that pauses for longer, for example under load, is fenced", token);
-        ctx.warning(
-            "token-short",
-            place,
-            text,
-            "check with clustat --detection that it is safe, or set token to 1000 or more",
-        );
+        let hint = match token == SHORT_TOKEN_MS {
+            true => sentence!("this suits a cluster without fencing; with fencing, set token=\"3000\" in <totem>"),
+            false => sentence!("set token to the usual 3000, or check with clustat --detection that it is safe"),
+        };
+        ctx.warning("token-short", place, text, hint);
     }
     check_join(ctx, Some(totem));
 }

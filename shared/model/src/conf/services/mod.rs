@@ -18,3 +18,4 @@ pub mod replicated;
 pub mod service_files;
 pub mod start_order;
 pub mod tags;
+pub mod without_fencing;

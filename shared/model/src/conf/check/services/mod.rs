@@ -14,3 +14,4 @@ pub(super) mod placement;
 pub(super) mod replicated;
 pub(super) mod resources;
 pub(super) mod service_files;
+pub mod without_fencing;

@@ -1,0 +1,199 @@
+//! What the members have found out about the addresses of a service with `require_fencing="0"`, and whether that lets
+//! a node start it beside a lost one (law 2).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::conf::types::{Conf, Resource};
+use model::ids::{NodeId, ServiceName};
+use model::rhel6_text::ServiceState;
+use model::sentence;
+use model::sentence::Sentence;
+use model::status::{AddressReason, Reason};
+use serde::{Deserialize, Serialize};
+
+use crate::addresses::HardwareAddress;
+use crate::state::placement::eligible_nodes;
+use crate::state::record::ServiceRecord;
+use crate::state::replicated::{ReplicatedState, node_name};
+use crate::types::{NodeLink, NodeLinks};
+
+/// Part of the record of a service. Empty if the service needs fencing.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AddressRecord {
+    pub links: NodeLinks,
+    /// Whether the links of each member work.
+    pub carriers: BTreeMap<NodeId, bool>,
+    /// What each member has found since the last step of the service and the last change of the membership.
+    pub verdicts: BTreeMap<NodeId, ProbeVerdict>,
+    /// How often the service has changed nodes.
+    pub generation: u64,
+    /// The lost owner that was replaced, until it joins again.
+    pub taken_from: Option<ReplacedOwner>,
+    /// The node outside of this partition whose claim was better.
+    pub yielded_to: Option<NodeId>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ReplacedOwner {
+    pub node: NodeId,
+    /// Its kernel still answers for the addresses, which no longer counts.
+    pub hangs: bool,
+}
+
+/// What a member concludes from a probe while a node outside of the partition may hold the addresses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ProbeVerdict {
+    pub holder: OutsideHolder,
+    pub reaches_targets: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OutsideHolder {
+    /// No such node answers for all addresses.
+    Silent,
+    /// The kernel of the lost owner answers, but neither its daemon nor its server does.
+    Hangs,
+    Answers(NodeId),
+}
+
+/// What a member reports about the addresses of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddressReport {
+    pub hardware: BTreeSet<HardwareAddress>,
+    pub has_carrier: bool,
+    /// Set if it has probed an owner that is a member.
+    pub hears_owner: Option<bool>,
+    pub verdict: Option<ProbeVerdict>,
+}
+
+/// Why a service does not start on a node, and the node that the reason concerns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AddressObstacle {
+    pub node: NodeId,
+    pub why: AddressReason,
+}
+
+impl AddressObstacle {
+    pub(crate) fn reason(self, conf: &Conf) -> Reason {
+        Reason::WithoutFencing { node: node_name(conf, self.node), why: self.why }
+    }
+}
+
+impl AddressRecord {
+    pub(crate) fn lacks_carrier(&self, node: NodeId) -> bool {
+        self.carriers.get(&node) == Some(&false)
+    }
+
+    pub(crate) fn has_carrier(&self, node: NodeId) -> bool {
+        self.carriers.get(&node) == Some(&true)
+    }
+
+    /// Whether the report of a member would change nothing.
+    pub(crate) fn contains(&self, node: NodeId, report: &AddressReport) -> bool {
+        self.carriers.get(&node) == Some(&report.has_carrier)
+            && self.links.get(&node) == Some(&self.link_after(node, report))
+            && report.verdict.is_none_or(|verdict| self.verdicts.get(&node) == Some(&verdict))
+    }
+
+    /// A link that is missing for the moment keeps its hardware address.
+    pub(crate) fn link_after(&self, node: NodeId, report: &AddressReport) -> NodeLink {
+        let known = self.links.get(&node).cloned().unwrap_or_default();
+        NodeLink {
+            hardware: if report.hardware.is_empty() { known.hardware } else { report.hardware.clone() },
+            hears_owner: report.hears_owner.or(known.hears_owner),
+        }
+    }
+}
+
+impl ReplicatedState {
+    /// Law 2: whether the service must not start, because a node that may run services is not fenced.
+    pub(crate) fn awaits_fencing(&self, conf: &Conf, name: &ServiceName) -> bool {
+        (self.is_alone || !self.lost.is_empty()) && !conf.starts_without_fencing(name)
+    }
+
+    /// The nodes outside of this partition that may hold the addresses.
+    pub(crate) fn possible_holders(&self, record: &ServiceRecord) -> BTreeSet<NodeId> {
+        let winner = record.addresses.yielded_to.filter(|node| !self.members.contains_key(node));
+        self.lost.keys().copied().chain(winner).collect()
+    }
+
+    /// Whether the members must probe the addresses before the service can start.
+    pub(crate) fn needs_verdicts(&self, record: &ServiceRecord) -> bool {
+        let is_off = record.state == ServiceState::Disabled && record.order.is_none();
+        let is_on_member = record.owner.is_some_and(|owner| self.members.contains_key(&owner));
+        !is_off && !is_on_member && !self.possible_holders(record).is_empty()
+    }
+
+    /// Why a service without fencing cannot start on this member now.
+    pub(crate) fn address_obstacle(&self, record: &ServiceRecord, on: NodeId) -> Option<AddressObstacle> {
+        let holders = self.possible_holders(record);
+        let suspect = record.owner.filter(|owner| holders.contains(owner)).or(holders.first().copied())?;
+        let addresses = &record.addresses;
+        let Some(verdict) = addresses.verdicts.get(&on) else {
+            return Some(AddressObstacle { node: suspect, why: AddressReason::Probing });
+        };
+        if let OutsideHolder::Answers(node) = verdict.holder {
+            return Some(AddressObstacle { node, why: AddressReason::StillAnswers });
+        }
+        // An owner that is cut off may be the only server, so it can restart the service.
+        let is_restart = record.owner.is_none() && record.last_owner == Some(on) && addresses.yielded_to.is_none();
+        let why = if is_restart {
+            return None;
+        } else if addresses.lacks_carrier(on) {
+            AddressReason::NoCarrier
+        } else if !verdict.reaches_targets {
+            AddressReason::NoTargets
+        } else if addresses.links.get(&on).is_some_and(|link| link.hears_owner == Some(false)) {
+            AddressReason::OwnerNotHeard
+        } else {
+            return None;
+        };
+        Some(AddressObstacle { node: on, why })
+    }
+
+    /// Those of the nodes on which the service can start. `Err`: none can, or a member has not probed yet.
+    pub(crate) fn cleared_nodes(
+        &self,
+        record: &ServiceRecord,
+        nodes: &[NodeId],
+    ) -> Result<Vec<NodeId>, AddressObstacle> {
+        let obstacle_on = |node: &NodeId| self.address_obstacle(record, *node);
+        let all: Vec<AddressObstacle> = eligible_nodes(self).iter().filter_map(obstacle_on).collect();
+        // One member that hears the holder is enough: the others may be the ones that are cut off from it.
+        let decisive = [AddressReason::StillAnswers, AddressReason::Probing];
+        if let Some(obstacle) = decisive.iter().find_map(|why| all.iter().find(|obstacle| obstacle.why == *why)) {
+            return Err(*obstacle);
+        }
+        let cleared: Vec<NodeId> = nodes.iter().copied().filter(|node| obstacle_on(node).is_none()).collect();
+        match nodes.first().and_then(obstacle_on).filter(|_| cleared.is_empty()) {
+            Some(obstacle) => Err(obstacle),
+            None => Ok(cleared),
+        }
+    }
+
+    /// A lost node runs these services by the configuration that it has. Returns the reason and what to do first.
+    pub(crate) fn changes_unfenced_service(&self, now: &Conf, next: &Conf) -> Option<(Sentence, Sentence)> {
+        let node = node_name(now, *self.lost.keys().next()?);
+        let trees = |conf: &Conf| -> BTreeMap<ServiceName, Vec<Resource>> {
+            conf.services_without_fencing().map(|it| (it.instance().clone(), it.tree.clone())).collect()
+        };
+        let (before, after) = (trees(now), trees(next));
+        let service = before.keys().chain(after.keys()).find(|name| before.get(*name) != after.get(*name))?;
+        Some((
+            sentence!(
+                "cannot change require_fencing or the resources of {service}: {node} may still be running",
+                service,
+                node
+            ),
+            sentence!("wait until {node} is back, or make sure that it is off and run fence_ack_manual {node}", node),
+        ))
+    }
+
+    /// The owner of a service when the nodes that are lost now were still members.
+    pub(crate) fn owner_before_loss(&self, record: &ServiceRecord) -> Option<NodeId> {
+        let replaced = record.addresses.taken_from.map(|owner| owner.node);
+        replaced.filter(|node| self.lost.contains_key(node)).or(record.owner)
+    }
+}

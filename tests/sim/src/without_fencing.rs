@@ -1,0 +1,267 @@
+//! Services with `require_fencing="0"`: the network on which their addresses are probed and claimed, and the two
+//! promises. Two nodes that hear each other have one holder within a second, and no disk is ever mounted twice.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine::addresses::{AddressJob, AddressTask, ClientResponse, HardwareAddress, HolderClaim, ProbeId, ProbeResult};
+use engine::{Event, Run};
+use model::conf::services::without_fencing::FloatingAddress;
+use model::ids::{NodeId, ResourceName, ServiceName};
+use model::rhel6_text::ServiceState;
+
+use crate::conf::Spec;
+use crate::rng::Rng;
+use crate::sim::{Sim, Task};
+
+/// The duration of a probe that sends requests.
+const PROBE_MS: u64 = 180;
+const ONE_HOLDER_MS: u64 = 1_000;
+const WATCH_EVERY_MS: u64 = 100;
+const ROUTER: HardwareAddress = HardwareAddress([2, 0, 0, 0, 1, 0]);
+
+/// The network of the service addresses.
+#[derive(Debug, Clone, Default)]
+pub struct ServiceNetwork {
+    /// A split cuts only corosync's links.
+    pub survives_splits: bool,
+    /// A node that stands still hangs, and its kernel answers. Otherwise it is a paused guest.
+    pub kernels_answer: bool,
+    /// A router answers for every address.
+    pub has_proxy_arp: bool,
+    /// The nodes do not hear each other.
+    pub has_isolated_ports: bool,
+    pending: BTreeMap<u64, PendingResult>,
+    /// Since when two nodes that hear each other have this address.
+    doubled: BTreeMap<(NodeId, NodeId, ResourceName), u64>,
+    is_watched: bool,
+    /// Nodes that have yielded a service, by instance. Its server may still be stopping there.
+    yielded: BTreeSet<(NodeId, ServiceName)>,
+}
+
+#[derive(Debug, Clone)]
+enum PendingResult {
+    /// With the answers to its first request.
+    Probe {
+        job: AddressJob,
+        id: ProbeId,
+        answers: Option<Vec<BTreeSet<HardwareAddress>>>,
+    },
+    Claim(HolderClaim),
+}
+
+fn hardware_of(node: NodeId) -> HardwareAddress {
+    HardwareAddress([2, 0, 0, 0, 0, node.0.to_le_bytes()[0]])
+}
+
+fn is_resource_of(resource: &ResourceName, floating: &FloatingAddress) -> bool {
+    let address = resource.as_str().strip_prefix("ip:").and_then(|text| text.split('/').next());
+    address.and_then(|text| text.parse().ok()) == Some(floating.address)
+}
+
+impl Spec {
+    /// Most of these clusters are two machines without fence devices.
+    pub(crate) fn add_services_without_fencing(&mut self, rng: &mut Rng) {
+        if rng.chance(650) && self.database.is_none() && !self.watchdogs {
+            self.shrink(2);
+        }
+        if rng.chance(650) {
+            self.methods.fill(0);
+        }
+        for (index, service) in self.services.iter_mut().enumerate().filter(|(_, service)| !service.copies) {
+            if index == 0 || rng.chance(500) {
+                service.skips_fencing = true;
+                service.machine = false;
+                service.promotes = false;
+                service.resources = if self.exempts_disks { 3 } else { 2 };
+            }
+        }
+        // A former guest has another name now.
+        let names: Vec<String> = self.services.iter().map(|service| service.full_name().to_string()).collect();
+        self.services.iter_mut().for_each(|service| drop(service.depend.take_if(|name| !names.contains(name))));
+    }
+
+    /// Adds `require_fencing="0"` to the marked services for which cluster.conf allows it.
+    pub(crate) fn exempt_from_fencing(&self, text: String) -> String {
+        let mut names: Vec<&str> =
+            self.services.iter().filter(|it| it.skips_fencing && !it.machine).map(|it| it.name.as_str()).collect();
+        while !names.is_empty() {
+            let mark = |text: String, name: &&str| {
+                let start = format!("<service name=\"{name}\"");
+                text.replace(&start, &format!("{start} require_fencing=\"0\""))
+            };
+            let marked = names.iter().fold(text.clone(), mark);
+            let Some(conf) = model::conf::load_view(&marked).filter(|_| !self.exempts_disks) else { return marked };
+            let count = names.len();
+            let qualifies = |name: &&str| {
+                conf.service(&ServiceName::parse(name)).is_some_and(|it| conf.why_fencing_is_required(it).is_none())
+            };
+            names.retain(qualifies);
+            if names.len() == count {
+                return marked;
+            }
+        }
+        text
+    }
+}
+
+impl Sim {
+    pub(crate) fn draw_service_network(&mut self) {
+        self.network.survives_splits = self.rng.chance(350);
+        self.network.kernels_answer = self.rng.chance(500);
+        self.network.has_proxy_arp = self.rng.chance(200);
+    }
+
+    /// Whether frames pass between two nodes.
+    fn are_neighbors(&self, one: NodeId, other: NodeId) -> bool {
+        let is_connected = |id: NodeId| self.nodes.get(&id).is_some_and(|node| node.power && node.plugged);
+        let is_split = self.sides.get(&one) != self.sides.get(&other) && !self.network.survives_splits;
+        one != other && is_connected(one) && is_connected(other) && !is_split && !self.network.has_isolated_ports
+    }
+
+    fn answers(&self, asker: NodeId, addresses: &[FloatingAddress]) -> Vec<BTreeSet<HardwareAddress>> {
+        let answers_for = |address: &FloatingAddress| {
+            let holders = self.nodes.iter().filter(|(id, node)| {
+                self.are_neighbors(asker, **id)
+                    && (!node.frozen || self.network.kernels_answer)
+                    && node.running.iter().any(|(_, resource)| is_resource_of(resource, address))
+            });
+            holders.map(|(id, _)| hardware_of(*id)).chain(self.network.has_proxy_arp.then_some(ROUTER)).collect()
+        };
+        addresses.iter().map(answers_for).collect()
+    }
+
+    pub(crate) fn run_address_job(&mut self, id: NodeId, pid: u32, job: AddressJob) {
+        match job.task.clone() {
+            AddressTask::Probe { id: probe, sends_requests } => {
+                let answers = sends_requests.then(|| self.answers(id, &job.addresses));
+                let delay = if sends_requests { PROBE_MS } else { 1 };
+                self.plan_result(id, pid, delay, PendingResult::Probe { job, id: probe, answers });
+            }
+            AddressTask::Claim(claim) => {
+                let neighbors = self.nodes.iter().filter(|(other, _)| self.are_neighbors(id, **other));
+                let daemons = Vec::from_iter(neighbors.filter_map(|(id, node)| Some((*id, node.daemon.as_ref()?.pid))));
+                for (other, pid) in daemons {
+                    self.plan_result(other, pid, 1, PendingResult::Claim(claim.clone()));
+                }
+            }
+            AddressTask::Announce => self.note(|| format!("  n{id} announces the addresses of {}", job.service)),
+            AddressTask::Remove => {
+                self.network.yielded.insert((id, self.instance_of(id, &job.service)));
+                let Some(node) = self.nodes.get_mut(&id) else { return };
+                let count = node.running.len();
+                node.running.retain(|(_, resource)| !job.addresses.iter().any(|it| is_resource_of(resource, it)));
+                if node.running.len() < count {
+                    self.tell(|| format!("n{id}: removes the addresses of {}", job.service));
+                }
+            }
+        }
+    }
+
+    fn plan_result(&mut self, id: NodeId, pid: u32, delay: u64, result: PendingResult) {
+        let key = self.new_key();
+        self.network.pending.insert(key, result);
+        self.later(delay, Task::AddressResult(id, pid, key));
+    }
+
+    pub(crate) fn take_address_result(&mut self, id: NodeId, pid: u32, key: u64) {
+        let event = match self.network.pending.remove(&key).filter(|_| self.lives(id, pid)) {
+            None => return,
+            Some(PendingResult::Claim(claim)) => Event::ClaimHeard { claim },
+            Some(PendingResult::Probe { job, id: probe, answers: first }) => {
+                let mut answers = vec![BTreeSet::new(); job.addresses.len()];
+                if let Some(first) = first {
+                    answers = self.answers(id, &job.addresses);
+                    answers.iter_mut().zip(first).for_each(|(all, first)| all.extend(first));
+                }
+                let result = ProbeResult {
+                    hardware: [hardware_of(id)].into(),
+                    has_carrier: self.nodes.get(&id).is_some_and(|node| node.plugged),
+                    answers,
+                    clients: self.client_response(id, &job.service),
+                };
+                Event::AddressesProbed { service: job.service, id: probe, result }
+            }
+        };
+        self.happen(id, event);
+    }
+
+    fn client_response(&self, id: NodeId, name: &ServiceName) -> ClientResponse {
+        let service = self.daemon(id).and_then(|daemon| daemon.engine.conf()?.service(name));
+        let Some(service) = service.filter(|service| !service.checks.is_empty()) else { return ClientResponse::Served };
+        let is_served = self.nodes.iter().any(|(other, node)| !node.frozen && self.is_busy(*other, service.instance()));
+        if is_served { ClientResponse::Served } else { ClientResponse::Pending }
+    }
+
+    pub(crate) fn skips_fencing(&self, id: NodeId, service: &ServiceName) -> bool {
+        self.daemon(id).and_then(|daemon| daemon.engine.conf()).is_some_and(|conf| conf.skips_fencing(service))
+    }
+
+    /// Whether the node has quorum, or needs none for this service.
+    pub(crate) fn may_start(&self, id: NodeId, service: &ServiceName) -> bool {
+        self.daemon(id).is_some_and(|daemon| {
+            let is_exempt = daemon.engine.conf().is_some_and(|conf| conf.starts_without_fencing(service));
+            daemon.quorate_told || (is_exempt && daemon.engine.is_alone() && self.params.two_node)
+        })
+    }
+
+    /// Whether `other` may run parts of the service while `id` starts this resource. A disk is never excused.
+    pub(crate) fn may_run_twice(&self, id: NodeId, other: NodeId, run: &Run) -> bool {
+        let Some(node) = self.nodes.get(&other) else { return false };
+        if run.resource.kind == "fs" && node.running.iter().any(|(_, resource)| *resource == run.resource.name) {
+            return false;
+        }
+        let state_of = |id| self.daemon(id).and_then(|daemon| daemon.engine.replicated());
+        let is_same_history = state_of(id).map(|state| state.branch) == state_of(other).map(|state| state.branch);
+        self.network.yielded.contains(&(other, run.instance.clone()))
+            || (self.skips_fencing(id, &run.service) && !is_same_history)
+    }
+
+    /// An address may have come to a second node.
+    pub(crate) fn begin_to_watch_holders(&mut self) {
+        if !std::mem::replace(&mut self.network.is_watched, true) {
+            self.later(WATCH_EVERY_MS, Task::WatchHolders);
+        }
+    }
+
+    /// The addresses of services without fencing that a working daemon has. `true`: it runs the service, and is not
+    /// just stopping it.
+    fn held_addresses(&self, id: NodeId) -> BTreeMap<ResourceName, bool> {
+        let Some((node, daemon)) = self.nodes.get(&id).zip(self.daemon(id)) else { return BTreeMap::new() };
+        let Some(conf) = daemon.engine.conf().filter(|_| daemon.joined && !node.frozen) else { return BTreeMap::new() };
+        let held = |(instance, resource): &(ServiceName, ResourceName)| {
+            let service = conf.service_by_instance(instance).filter(|service| service.skips_fencing)?;
+            service.tree.iter().find(|it| it.kind == "ip" && it.name == *resource)?;
+            let record = daemon.engine.replicated().and_then(|state| state.services.get(&service.name));
+            let runs = record.is_some_and(|record| record.owner == Some(id) && record.state == ServiceState::Started);
+            Some((resource.clone(), runs && self.may_start(id, &service.name)))
+        };
+        node.running.iter().filter_map(held).collect()
+    }
+
+    /// Continues as long as two nodes have one address, or a start is in progress.
+    pub(crate) fn watch_holders(&mut self) {
+        let held: Vec<_> = self.nodes.keys().map(|id| (*id, self.held_addresses(*id))).collect();
+        let before = std::mem::take(&mut self.network.doubled);
+        for (one, addresses) in &held {
+            for (other, theirs) in held.iter().filter(|(other, _)| other > one) {
+                for (address, runs) in addresses {
+                    if theirs.get(address).is_some_and(|too| *runs || *too) && self.are_neighbors(*one, *other) {
+                        let key = (*one, *other, address.clone());
+                        let since = before.get(&key).copied().unwrap_or(self.now);
+                        if self.now - since >= ONE_HOLDER_MS {
+                            self.violate(|| format!("n{one} and n{other} hear each other, and both keep {address}"));
+                        }
+                        self.network.doubled.insert(key, since);
+                    }
+                }
+            }
+        }
+        let mut seen = BTreeSet::new();
+        let running = self.nodes.values().flat_map(|node| &node.running);
+        let is_doubled = running.filter(|(_, it)| it.as_str().starts_with("ip:")).any(|(_, it)| !seen.insert(it));
+        self.network.is_watched = false;
+        if is_doubled || self.nodes.values().any(|node| !node.runs.is_empty()) {
+            self.begin_to_watch_holders();
+        }
+    }
+}
