@@ -82,7 +82,7 @@ macro_rules! transcripts {
 }
 
 transcripts! {
-    ccs ccs_config_validate ccs_heartbeat ccs_host ccs_imports cl_status clustat clusvcadm cman_tool fence_ack_manual fence_check fence_node fence_tool ha_log hb_standby hb_takeover rg_test
+    ccs ccs_config_validate ccs_heartbeat ccs_host ccs_imports ccs_without_fencing cl_status clustat clusvcadm cman_tool fence_ack_manual fence_check fence_node fence_tool ha_log hb_standby hb_takeover rg_test
 }
 
 fn name_of(transcript: &Transcript) -> &str {

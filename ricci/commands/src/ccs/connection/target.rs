@@ -11,6 +11,8 @@ use management::wire::api::{CheckConf, ConfAccepted, ConfDocument, ProblemCode, 
 use model::conf::changes::diff::line_diff;
 use model::conf::check::is_unfinished;
 use model::conf::check::services::data::{GENERATION, check_data};
+use model::conf::check::services::without_fencing::review_new_risks;
+use model::conf::services::without_fencing::REQUIRE_FENCING;
 use model::conf::types::Service;
 use model::conf::{Document, Finding, Severity, digest, drop_known_errors, load, load_view};
 use model::control_socket::{CHECK_LIMIT, PutConfResult, Reply, SocketRequest};
@@ -261,6 +263,7 @@ impl Target {
             let mut news = news_of(text, &source.text, &[]);
             news.retain(|finding| SLIPS.contains(&finding.rule.as_str()));
             complain_of(&path.display().to_string(), &news);
+            announce_double_runs(&source.text, text);
             return write(path, text.as_bytes(), FILE_MODE);
         }
         let errors = new_errors(text, present);
@@ -270,6 +273,7 @@ impl Target {
             return self.keep_draft(name, source, text, &incomplete);
         }
         announce_data(present, text, terms)?;
+        announce_double_runs(present, text);
         self.warn_of_frozen(present, text);
         let told = self.put(text, terms.despite_agents)?;
         let mut news = news_of(text, present, &told);
@@ -307,6 +311,7 @@ impl Target {
         if !matches!(self, Self::File(_)) {
             announce_data(present, text, terms)?;
         }
+        announce_double_runs(present, text);
         let objections = self.objections(text, terms.despite_agents)?;
         refuse_errors(&objections)?;
         complain_of("cluster.conf", &news_of(text, present, &objections));
@@ -429,6 +434,13 @@ fn announce_data(present: &str, text: &str, terms: WriteOptions) -> Result<(), C
     }
     complain_of("cluster.conf", &findings);
     Ok(())
+}
+
+/// Names what may happen twice if a version lets a service fail over without fencing.
+fn announce_double_runs(present: &str, text: &str) {
+    if text.contains(REQUIRE_FENCING) {
+        complain_of("cluster.conf", &review_new_risks(&load(present), &load(text)));
+    }
 }
 
 /// Prints the findings of an accepted version on stderr.
