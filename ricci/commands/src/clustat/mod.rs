@@ -215,6 +215,11 @@ fn complain_of_gaps(page: &Page<'_>, facts: &Facts) {
     {
         complain(gap);
     }
+    if page.shows_cluster() && facts.status.has_started_alone() {
+        complain(
+            "This node has started alone, and runs only the services that need no fencing; see: clustat --problems",
+        );
+    }
     if page.shows_cluster()
         && facts.services_known()
         && !facts.status.quorum.quorate

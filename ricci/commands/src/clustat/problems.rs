@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use management::health::{
-    Health, Observation, Problem, ProblemKind, Readiness, ReadinessAnswer, Records, Severity, TaskActivity, health,
+    Health, Observation, Problem, ProblemKind, Readiness, ReadinessAnswer, Records, Severity, TaskActivity, caveat,
+    health,
 };
 use model::agents::fence_names::is_same_argument;
 use model::control_socket::{Reply, SocketRequest};
@@ -53,6 +54,7 @@ fn notes(status: &ClusterStatus, zone: Zone) -> String {
     let exception = all.overall(status, &all.readiness(status)).exception();
     let notes = all.problems.iter().filter(is_shown).map(|it| block(it, None, zone));
     let notes = notes.chain(exception.map(|exception| format!("Note: Is it ready? Yes, {exception}")));
+    let notes = notes.chain(caveat(status).map(|caveat| format!("Note: {caveat}")));
     notes.flat_map(|note| ["\n\n".to_owned(), note]).collect()
 }
 

@@ -288,6 +288,11 @@ fn render_fencing(out: &mut String, page: &Page<'_>) {
         if !waiting.is_empty() {
             line(out, &format!("  Waiting      : {waiting}"));
         }
+        for service in page.services().into_iter().filter(|it| it.last_owner.as_ref() == Some(&node.name)) {
+            if let Some(reason @ Reason::WithoutFencing { .. }) = &service.waits_for {
+                line(out, &format!("  Not moved    : {}, because {}", service.name, reason.text()));
+            }
+        }
         if let Some(fencing) = &node.fencing {
             line(out, &format!("  What to do   : {}", one_line(&fencing.advice)));
         }

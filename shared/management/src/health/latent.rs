@@ -7,7 +7,9 @@ use model::ids::{NodeName, Time};
 use model::sentence;
 use model::sentence::Text;
 use model::status::risks::AcceptedRisk;
-use model::status::{ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceProof, FenceVerdict, Membership};
+use model::status::{
+    ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceProof, FenceVerdict, Membership, ServiceStatus,
+};
 
 use super::planned_work::TaskActivity;
 use super::problem::{Acceptance, Problem, ProblemKind, Remedy, list};
@@ -94,10 +96,14 @@ pub(super) fn problems(
     // The nodes report a dead link themselves.
     problems.retain(|found| present.iter().all(|one| one.summary != found.summary));
     let unprotected: Vec<NodeName> = records.unprotected.iter().filter(|node| !has_failed(node)).cloned().collect();
+    let consequence = match status.is_some_and(|status| status.services.iter().any(ServiceStatus::skips_fencing)) {
+        true => sentence!("If such a node fails, the services that need fencing stay down."),
+        false => sentence!("If such a node fails, its services stay down."),
+    };
     for unprotected in by_acceptance(ProblemKind::NoFenceMethod, unprotected, records, now) {
         let (first, nodes) = (&unprotected[0], list(&unprotected));
         let problem = Problem::new(ProblemKind::NoFenceMethod, &nodes, sentence!("No fence method for {nodes}", nodes))
-            .next(sentence!("If such a node fails, its services stay down."))
+            .next(consequence.clone())
             .advice(sentence!("Add a fence device, then give each node a fence method."))
             .remedies([Remedy::AddFenceMethod { node: first.clone() }]);
         problems.push(Problem { nodes: unprotected, ..problem });

@@ -25,6 +25,7 @@ mod services;
 mod survives;
 pub mod titles;
 mod unanswered;
+mod without_fencing;
 
 use model::ids::{NodeName, Time};
 use model::rhel6_text::ServiceState;
@@ -43,6 +44,7 @@ pub use questions::{LastRun, Readiness, ReadinessAnswer, ReadinessStatus, unless
 pub use services::{is_down, why};
 pub use survives::take_over_fault;
 pub use unanswered::{failed_trials, file_warnings, risks_of_checks};
+pub use without_fencing::caveat;
 
 /// Two members record the same event within this time.
 const CLOCKS_APART_MS: u64 = 10_000;

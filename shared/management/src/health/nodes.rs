@@ -4,12 +4,12 @@ use model::ids::NodeName;
 use model::sentence;
 use model::sentence::Sentence;
 use model::status::{
-    Alarm, AlarmKind, CheckCode, CheckResult, ClusterStatus, FenceConfirmationKind, FenceVerdict, FencingStatus,
-    FencingStep, Membership, NodeStatus, Reason, ServiceStatus, fencing_advice,
+    AddressReason, Alarm, AlarmKind, CheckCode, CheckResult, ClusterStatus, FenceConfirmationKind, FenceVerdict,
+    FencingStatus, FencingStep, Membership, NodeStatus, Reason, ServiceStatus, fencing_advice,
 };
 
 use super::problem::{Problem, ProblemKind, Remedy, list};
-use super::{Records, Ricci, UnreachableCause, fence_failures};
+use super::{Records, Ricci, UnreachableCause, fence_failures, without_fencing};
 
 pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -17,7 +17,7 @@ pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &R
         problems.extend(status.nodes.iter().filter_map(|node| membership(node, status, riccis, records)));
         problems.extend(quorum_device(status));
     } else {
-        problems.push(no_quorum(status, riccis));
+        problems.push(without_fencing::no_quorum(no_quorum(status, riccis), status));
     }
     for node in status.nodes.iter().filter(|node| node.member == Membership::Member) {
         problems.extend(connectivity(node).or_else(|| weighted_checks(node)));
@@ -56,7 +56,7 @@ fn join(node: &NodeStatus, riccis: &[Ricci<'_>]) -> Option<Remedy> {
 fn membership(node: &NodeStatus, status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Option<Problem> {
     let name = &node.name;
     if let Some(fencing) = &node.fencing {
-        return Some(failed(node, fencing, records));
+        return Some(without_fencing::lost_node(failed(node, fencing, records), node, fencing, status));
     }
     match node.member {
         Membership::Member => None,
@@ -115,10 +115,11 @@ fn offline(node: &NodeStatus, status: &ClusterStatus) -> Problem {
     })
 }
 
-fn is_taken_from(reason: &Reason, failed: &NodeName) -> bool {
+pub(super) fn is_taken_from(reason: &Reason, failed: &NodeName) -> bool {
     match reason {
         Reason::Placed { because, .. } => is_taken_from(because, failed),
         Reason::OwnerFenced { node } | Reason::OwnerDown { node, .. } => node == failed,
+        Reason::WithoutFencing { node, why: AddressReason::OwnerSilent | AddressReason::OwnerHangs } => node == failed,
         _ => false,
     }
 }

@@ -5,7 +5,7 @@ use model::ids::{ServiceName, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::Text;
-use model::status::{CheckResult, CheckState, ClusterStatus, ServiceStatus, trial_key};
+use model::status::{AddressReason, CheckResult, CheckState, ClusterStatus, ServiceStatus, trial_key};
 use model::survival::WeakPointCause;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -147,7 +147,7 @@ impl Health {
         let mut answer = survives(status, service);
         let untested = self.problems.iter().chain(&self.accepted).filter(|it| it.kind == ProblemKind::FencingUntested);
         let is_untested = untested.flat_map(|it| &it.nodes).any(|node| service.owner.as_ref() == Some(node));
-        if is_untested && answer.verdict == ReadinessStatus::Yes {
+        if is_untested && !service.skips_fencing() && answer.verdict == ReadinessStatus::Yes {
             answer.unless.push(sentence!("the untested fencing fails").into());
         }
         answer.accepted = answer.verdict == ReadinessStatus::No && self.has_accepted(service, &answer.checks);
@@ -187,6 +187,9 @@ impl Health {
 }
 
 pub(super) fn served(service: &ServiceStatus) -> ReadinessAnswer {
+    if let Some(node) = service.cut_off_owner() {
+        return ReadinessStatus::Unknown.because(AddressReason::StillAnswers.sentence(node), None);
+    }
     let nodes = Text::list(service.running_on().into_iter().map(|node| node.as_str().into()));
     let checked = service.checks.iter().flat_map(|check| &check.probes).map(|probe| probe.at).min();
     match service.checks.iter().find(|check| check.state.is_failed()) {

@@ -6,14 +6,16 @@ use model::ids::{NodeName, ServiceName};
 use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::{Sentence, Text};
-use model::status::{ClusterStatus, Failure, Membership, Reason, ServiceStatus};
+use model::status::{AddressReason, ClusterStatus, Failure, Membership, Reason, ServiceStatus};
 
 use super::nodes::telling_line;
 use super::problem::{AgentFailure, Problem, ProblemKind, Remedy, Severity};
+use super::without_fencing::unknown_owner;
 
 /// Whether a service is down although it should run. Moves and restarts that somebody requested do not count.
 pub fn is_down(status: &ServiceStatus) -> bool {
     match status.state {
+        _ if status.cut_off_owner().is_some() => false,
         ServiceState::Failed | ServiceState::Recoverable => true,
         ServiceState::Stopped => {
             let blocked = |reason: &Reason| !matches!(reason, Reason::Locked | Reason::Frozen);
@@ -48,6 +50,7 @@ fn is_planned(reason: &Reason) -> bool {
             why: model::status::DatabaseReason::Settings | model::status::DatabaseReason::StandbyReady { .. },
         }
         | Reason::Evicted { .. }
+        | Reason::WithoutFencing { why: AddressReason::Yielded, .. }
         | Reason::TakenOver { .. } => true,
         other => other.is_move_by_rule(),
     }
@@ -97,9 +100,16 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
         // Without a remedy of its own, a service's problem is what it waits for.
         let is_shared = place >= of_cluster && problem.remedies.is_empty();
         let cause = problem.plain_cause().filter(|_| is_shared).unwrap_or(&problem.summary);
+        let is_unknown = |name: &ServiceName| by_name.get(name).is_some_and(|it| unknown_owner(it).is_some());
         problem.summary = match problem.services.as_slice() {
             [] => continue,
             [_] if place >= of_cluster => continue,
+            [only] if is_unknown(only) => {
+                sentence!("{service} may be down: {cause}", service = only.bare(), cause).into()
+            }
+            several if several.iter().all(is_unknown) => {
+                sentence!("{count} services may be down: {cause}", count = several.len(), cause).into()
+            }
             [only] => sentence!("{service} is down: {cause}", service = only.bare(), cause).into(),
             several => sentence!("{count} services are down: {cause}", count = several.len(), cause).into(),
         };

@@ -6,7 +6,9 @@ use model::ids::NodeName;
 use model::rhel6_text::shell_word;
 use model::sentence;
 use model::sentence::{Sentence, Text};
-use model::status::{CheckCode, CheckResult, CheckState, ClusterStatus, Failure, Fault, NodeTrial, ServiceStatus};
+use model::status::{
+    CheckCode, CheckResult, CheckState, ClusterStatus, Failure, Fault, FenceEvidence, NodeTrial, ServiceStatus,
+};
 
 use super::questions::{LastRun, ReadinessAnswer, ReadinessStatus};
 use crate::health::prerequisites::lacks;
@@ -16,6 +18,11 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Readi
     let (Some(cluster), Some(evidence)) = (&status.evidence, &service.evidence) else {
         return unknown(sentence!("the release on the reporting node does not check standbys"));
     };
+    // It runs while a node is lost, and nothing is predicted meanwhile.
+    let is_only_member = |owner: &NodeName| status.nodes.iter().all(|it| it.name == *owner || !it.online);
+    if evidence.skips_fencing && service.owner.as_ref().is_some_and(is_only_member) {
+        return ReadinessStatus::No.because(sentence!("No other node is available."), None);
+    }
     if !evidence.is_predicted {
         return unknown(sentence!("there is no prediction yet"));
     }
@@ -29,7 +36,7 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Readi
             ..ReadinessStatus::Yes.because(sentence!("another copy keeps running"), None)
         };
     };
-    if let Some(method) = cluster.fails_to_fence(node) {
+    if let Some(method) = cluster.fails_to_fence(node).filter(|_| !evidence.skips_fencing) {
         let check = method.check();
         return ReadinessAnswer { checks: vec![check.clone()], ..ReadinessStatus::No.because(check.text, method.at) };
     }
@@ -46,17 +53,20 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Readi
             None => sentence!("no standby has reported its checks"),
         });
     };
-    let Some(method) = cluster.fences(node) else {
+    let method = cluster.fences(node).filter(|_| !evidence.skips_fencing);
+    if method.is_none() && !evidence.skips_fencing {
         return unknown(sentence!("no fence device of {node} has answered", node));
-    };
+    }
     unless.extend(status.doubts(service).into_iter().map(Text::from));
     let mut checks = status.checks_of_successor(service);
     checks.extend(evidence.owner.iter().flat_map(NodeTrial::problems));
-    checks.extend([method.check(), clients(service, &trial.node)]);
+    checks.extend(method.map(FenceEvidence::check));
+    checks.push(clients(service, &trial.node));
     let passed = checks.iter().filter(|check| check.state == CheckState::Passed).map(|check| check.text.clone());
     let first = Text::from(sentence!("the checks on {node} passed", node = trial.node));
-    let at = trial.at.into_iter().chain(method.at).min();
-    let answer = ReadinessStatus::Yes.because(Text::clauses([first].into_iter().chain(passed)), at);
+    let last = evidence.skips_fencing.then(|| Text::from(sentence!("it fails over without fencing")));
+    let at = trial.at.into_iter().chain(method.and_then(|method| method.at)).min();
+    let answer = ReadinessStatus::Yes.because(Text::clauses([first].into_iter().chain(passed).chain(last)), at);
     ReadinessAnswer { unless, checks, last_run: Some(last_run(service, trial)), ..answer }
 }
 

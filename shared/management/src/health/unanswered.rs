@@ -85,7 +85,7 @@ fn passes_a_check(service: &ServiceStatus) -> bool {
 
 /// A service that has not failed, and has been unavailable for too long.
 fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
-    if !service.is_enabled() || service.is_served() || has_failed(service) {
+    if !service.is_enabled() || service.is_served() || has_failed(service) || service.cut_off_owner().is_some() {
         return None;
     }
     let (since, limit_ms) = match &service.evidence {

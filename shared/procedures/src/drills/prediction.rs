@@ -108,7 +108,13 @@ pub async fn predict(cluster: &dyn Cluster, target: &DrillTarget) -> Result<Dril
         }
         let conf = model(&cluster.conf().await?)?;
         let Some(configured) = conf.node(node).filter(|node| !node.methods.is_empty()) else {
-            return Err(Failure::refused(sentence!("{name} has no fence method; add one first", name = node)));
+            return Err(Failure::refused(match conf.needs_fencing() {
+                true => sentence!("{name} has no fence method; add one first", name = node),
+                false => sentence!(
+                    "a drill cannot power off {node} without a fence method; choose a service, or pull the plug yourself",
+                    node
+                ),
+            }));
         };
         estimated_ms = fencing_ms(&conf, configured, status);
     }

@@ -118,7 +118,7 @@ pub struct NodeFacts {
     pub health: Result<(NodeHealth, ClockOffset), String>,
     /// Whether luci has the list of its agents.
     pub has_agents: bool,
-    /// `None` if luci does not know the configuration.
+    /// Also true if no service needs one. `None` if luci does not know the configuration.
     pub has_fence_method: Option<bool>,
 }
 

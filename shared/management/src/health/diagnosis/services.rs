@@ -4,7 +4,7 @@ use model::ids::{NodeName, ServiceName};
 use model::placement::why::{Explanation, NodeEligibility, NodeExplanation, Test, TestOutcome};
 use model::rhel6_text::ServiceState;
 use model::sentence;
-use model::sentence::Sentence;
+use model::sentence::{Sentence, Text};
 use model::status::{ClusterStatus, Failure, FencingStep, NodeStatus, Reason, ServiceStatus};
 
 use super::facts::Peer;
@@ -46,6 +46,10 @@ impl Services<'_> {
     fn victim(&self, victim: &NodeStatus) -> Cause {
         let node = &victim.name;
         let attempt = victim.fencing.as_ref().and_then(|fencing| fencing.last.as_ref()).filter(|it| !it.succeeded);
+        if self.status.needs_no_fencing() {
+            return self.lost_node(victim);
+        }
+        let is_mixed = self.status.services.iter().any(ServiceStatus::skips_fencing);
         let (code, problem) = match (victim.fencing.as_ref().map(|fencing| fencing.step), attempt) {
             (Some(FencingStep::NoMethod), _) => (
                 "fencing-impossible",
@@ -63,8 +67,11 @@ impl Services<'_> {
             }
             _ => return Cause::of_node("fencing", node, sentence!("{node} is being fenced.", node)),
         };
+        let in_part = sentence!("Services that need fencing wait until {node} has rejoined or is fenced.", node);
+        let problem = if is_mixed { in_part } else { problem };
         // A node that responds is not off, and must never be confirmed as such.
-        let responds = self.cluster.facts.peers.iter().any(|(name, peer)| name == node && *peer != Peer::Silent);
+        let responds = self.cluster.facts.peers.iter().any(|(name, peer)| name == node && *peer != Peer::Silent)
+            || self.status.services.iter().any(|service| service.cut_off_owner() == Some(node));
         if !responds && !victim.online {
             let cause = Cause::of_node(code, node, problem).run(format!("fence_ack_manual {}", word(node)));
             return cause.advise(sentence!(
@@ -73,6 +80,9 @@ impl Services<'_> {
             ));
         }
         match self.of_node(node).filter(|cause| cause.command.is_some()) {
+            Some(cause) if is_mixed => {
+                Cause { problem: Text::sentences([problem.into(), cause.problem.clone()]), ..cause.clone() }
+            }
             Some(cause) => {
                 let problem = sentence!(
                     "No service can start until {node} has rejoined or is fenced. {cause}",
@@ -83,6 +93,16 @@ impl Services<'_> {
             }
             None => Cause::of_node(code, node, problem).run_on(node, "systemctl reboot".to_owned()),
         }
+    }
+
+    /// A lost node for which no service waits.
+    fn lost_node(&self, lost: &NodeStatus) -> Cause {
+        let node = &lost.name;
+        let plain = || {
+            let cause = Cause::of_node("node-off", node, sentence!("{node} does not respond.", node));
+            cause.advise(sentence!("Switch it on, or check its network cable and firewall."))
+        };
+        self.of_node(node).cloned().unwrap_or_else(plain)
     }
 
     fn of_node(&self, node: &NodeName) -> Option<&Cause> {
@@ -140,7 +160,15 @@ impl Services<'_> {
         if matches!(status.state, ServiceState::Starting | ServiceState::Stopping) {
             return Some(busy);
         }
-        if let Some(cause) = self.fencing().next() {
+        if let Some(Reason::WithoutFencing { node, why }) = &status.waits_for {
+            let reason = why.sentence(node);
+            let cause = found("failover-waits", sentence!("{service} does not fail over: {reason}", service, reason));
+            let repair = status
+                .cut_off_owner()
+                .map(|name| sentence!("Repair the network between the nodes. If {name} hangs, power it off.", name));
+            return Some(why.remedy(node).or(repair).into_iter().fold(cause, Cause::advise));
+        }
+        if let Some(cause) = self.fencing().next().filter(|_| !status.skips_fencing()) {
             return Some(cause);
         }
         if self.status.locked {
