@@ -38,6 +38,7 @@ fn ms(time: model::ids::Time) -> i64 {
 /// Whether the service is down; `None` if unknown.
 fn is_off(service: &ServiceStatus) -> Option<bool> {
     match service.state {
+        _ if service.cut_off_owner().is_some() => Some(false),
         ServiceState::Started | ServiceState::Migrating => Some(false),
         ServiceState::Checking | ServiceState::Uninitialized => None,
         _ => Some(true),
@@ -195,7 +196,7 @@ fn downtimes(known: AvailabilityInput<'_>, followed: &[TrackedPeriod]) -> Vec<Do
 /// The times in which a service did not run, from the first report that it stops to the report that it runs.
 fn times_off(newest_first: &[Event], service: &str) -> Vec<(i64, Option<i64>)> {
     let mut off: Vec<(i64, Option<i64>)> = Vec::new();
-    for event in newest_first.iter().rev().filter(|event| event.subject == service) {
+    for event in newest_first.iter().rev().filter(|event| event.subject == service && !event.is_of_second_owner()) {
         let open = off.last_mut().filter(|(_, until)| until.is_none());
         match (event.kind.as_str(), open) {
             ("service-started", Some((from, until))) => *until = Some(event.at.max(*from)),

@@ -226,7 +226,11 @@ fn all_sentences() -> BTreeSet<String> {
 
 /// The advice about failed nodes, as pages reword it.
 fn advice_beside_button() -> Vec<String> {
-    let files = ["shared/model/src/status/fencing.rs", "shared/management/src/health/nodes.rs"];
+    let files = [
+        "shared/model/src/status/fencing.rs",
+        "shared/management/src/health/nodes.rs",
+        "shared/management/src/health/without_fencing.rs",
+    ];
     let advice = files.into_iter().flat_map(|file| sentences(&read(&root().join(file))));
     advice.map(|text| text.replace("run: fence_ack_manual {name}", "confirm it.")).collect()
 }

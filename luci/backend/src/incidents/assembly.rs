@@ -123,6 +123,10 @@ impl Scan {
                 marks.push((Phase::Noticed, loss.noticed));
                 marks.extend(loss.decided.map(|at| (Phase::Waited, at)));
                 marks.extend(loss.until.map(|at| (loss.ended_by, at)));
+                // A service without fencing has waited for nothing that happened later.
+                if let Some((_, probed_at)) = down.marks.iter().find(|(phase, _)| *phase == Phase::Probed) {
+                    marks.retain(|(_, at)| at <= probed_at);
+                }
             }
             // Clients can notice a failure before the cluster does.
             None => marks.push((Phase::Noticed, reported.from)),

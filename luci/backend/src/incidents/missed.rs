@@ -6,8 +6,8 @@ use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::{Sentence, Text};
 use model::status::{
-    ClusterStatus, Fact, FactKind, FactSeverity, FenceConfirmationKind, FenceOutcome, Membership, Reason,
-    ServiceStatus, Subject,
+    AddressReason, ClusterStatus, Fact, FactKind, FactSeverity, FenceConfirmationKind, FenceOutcome, Membership,
+    NodeStatus, Reason, ServiceStatus, Subject,
 };
 
 /// The time from the last status before a break of the stream, until a quorate member reports again.
@@ -41,6 +41,10 @@ impl StreamGap {
         let mut facts = Vec::new();
         for old in self.before.nodes.iter().filter(|node| node.member == Membership::Member) {
             let (name, subject) = (&old.name, Subject::Node(old.name.clone()));
+            if let Some(own) = self.without_fencing(old, now).filter(|_| !self.reported.contains(&subject)) {
+                facts.extend(own);
+                continue;
+            }
             let is_new = |fenced: &&FenceOutcome| old.last_fenced.as_ref().is_none_or(|old| old.at != fenced.at);
             let fenced = now.node(name).and_then(|node| node.last_fenced.as_ref()).filter(is_new);
             let Some(FenceOutcome { at, how, .. }) = fenced.filter(|_| !self.reported.contains(&subject)) else {
@@ -50,9 +54,43 @@ impl StreamGap {
             facts.push(fact(Time(at.0.saturating_sub(1)), &subject, FactSeverity::Error, FactKind::NodeLost, text));
             facts.push(fact(*at, &subject, FactSeverity::Info, FactKind::Fenced, fencing(name, how)));
             let owned = self.before.services.iter().filter(|service| service.owner.as_ref() == Some(name));
-            facts.extend(owned.filter_map(|it| now.service(&it.name)).flat_map(|it| recovery(it, name, *at)));
+            let reason = Reason::OwnerFenced { node: name.clone() };
+            facts.extend(owned.filter_map(|it| now.service(&it.name)).flat_map(|it| recovery(it, name, *at, &reason)));
         }
         facts
+    }
+
+    /// The events of a failed node whose services have not waited for its fencing, or for its reboot.
+    fn without_fencing(&self, old: &NodeStatus, now: &ClusterStatus) -> Option<Vec<Fact>> {
+        let name = &old.name;
+        let subject = Subject::Node(name.clone());
+        let owned = Vec::from_iter(self.before.services.iter().filter(|it| it.owner.as_ref() == Some(name)));
+        if owned.is_empty() || !owned.iter().all(|service| service.skips_fencing()) {
+            return None;
+        }
+        let moved = |service: &&ServiceStatus| {
+            let service = now.service(&service.name)?;
+            let reason = match &service.reason {
+                Reason::Placed { because, .. } => because,
+                reason => reason,
+            };
+            let is_taken = matches!(reason, Reason::WithoutFencing { node, why: AddressReason::OwnerSilent | AddressReason::OwnerHangs } if node == name);
+            Some((service, reason, service.last_transition.filter(|at| is_taken && *at > self.since)?))
+        };
+        let moved = Vec::from_iter(owned.iter().filter_map(moved));
+        let noticed = |at: Time| {
+            let text = lost(name, at.since_ms(self.since));
+            fact(Time(at.0.saturating_sub(1)), &subject, FactSeverity::Error, FactKind::NodeLost, text)
+        };
+        let Some(first_at) = moved.iter().map(|(.., at)| *at).min() else {
+            // The services have returned to the node, and the time of their failover is unknown.
+            let outcome = now.node(name)?.last_fenced.as_ref().filter(|it| it.at > self.since)?;
+            let end =
+                fact(outcome.at, &subject, FactSeverity::Info, FactKind::NodeForgiven, fencing(name, &outcome.how));
+            return Some(vec![noticed(outcome.at), end]);
+        };
+        let recoveries = moved.iter().flat_map(|(service, reason, _)| recovery(service, name, first_at, reason));
+        Some(std::iter::once(noticed(first_at)).chain(recoveries).collect())
     }
 }
 
@@ -80,12 +118,12 @@ fn fencing(name: &NodeName, how: &FenceConfirmationKind) -> Sentence {
 }
 
 /// If the service has moved again since, its last start is all that is known.
-fn recovery(status: &ServiceStatus, failed: &NodeName, at: Time) -> Vec<Fact> {
+fn recovery(status: &ServiceStatus, failed: &NodeName, at: Time, reason: &Reason) -> Vec<Fact> {
     let (service, subject) = (&status.name, Subject::Service(status.name.clone()));
     let state = ServiceState::Recovering.name();
     let text = sentence!("Service {service} is {state}, was on {node}", service, state, node = failed);
     let taken = fact(at, &subject, FactSeverity::Warning, FactKind::ServiceRecovering, text);
-    let mut facts = vec![Fact { reason: Some(Reason::OwnerFenced { node: failed.clone() }), ..taken }];
+    let mut facts = vec![Fact { reason: Some(reason.clone()), ..taken }];
     if let (ServiceState::Started, Some(node), Some(started)) = (status.state, &status.owner, status.last_transition) {
         let text = sentence!("Service {service} is now running on {node}", service, node);
         facts.push(fact(started.max(at), &subject, FactSeverity::Info, FactKind::ServiceStarted, text));

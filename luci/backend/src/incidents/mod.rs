@@ -36,6 +36,8 @@ pub enum Phase {
     /// A delay, or another node that had to be fenced first.
     Waited,
     Fenced,
+    /// The node no longer served the addresses of a service that needs no fencing.
+    Probed,
     /// The node returned without being fenced.
     Returned,
     /// Quorum was regained.
@@ -60,6 +62,7 @@ impl Phase {
             Self::Noticed => "noticed",
             Self::Waited => "waited",
             Self::Fenced => "fenced",
+            Self::Probed => "address probed",
             Self::Returned => "node returned",
             Self::Quorum => "quorum regained",
             Self::Stopped => "stopped",
@@ -93,7 +96,7 @@ pub struct Loss {
     /// Absent for a loss of quorum, for a node that did not fail, and in records of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detected: Option<DetectionMethod>,
-    /// How the node was fenced.
+    /// How the node was fenced, or why its services have moved without that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced: Option<Text>,
     /// An operator or a drill had the node fenced.

@@ -7,7 +7,7 @@ use model::detection::fast_detection::{Detection, Evidence};
 use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::{Sentence, Text, Value};
-use model::status::{ClusterStatus, Membership, Reason};
+use model::status::{AddressReason, ClusterStatus, Membership, Reason};
 use serde::{Deserialize, Serialize};
 
 use super::clients::{Gap, MeasuredOutage};
@@ -18,6 +18,8 @@ use crate::repo::history::events::Event;
 
 /// rgmanager has this time to return before its node is fenced, while corosync still runs there.
 const GRACE_MS: i64 = 10_000;
+/// A silent owner is replaced sooner. If that takes longer, it has answered for its addresses in the meantime.
+const PROBES_MS_MAX: i64 = 5_000;
 /// Part of the reason for stopping a deleted service.
 const REMOVED: &str = "removed from the configuration";
 /// Members use their own clocks.
@@ -359,7 +361,7 @@ impl Scan {
 
     fn service(&mut self, event: &Event) {
         let service = event.subject.as_str();
-        if self.read_of_clients(event) {
+        if self.read_of_clients(event) || event.is_of_second_owner() {
             return;
         }
         self.follow_deletion(event);
@@ -378,10 +380,17 @@ impl Scan {
                 self.assume_quorum();
                 self.mark(event, Phase::Waited);
             }
-            "service-recovering" => match taken_from(&event.text) {
-                Some((state, owner)) => self.taken(event, state, owner),
+            "service-recovering" => match (&event.data.because, taken_from(&event.text)) {
+                (
+                    Some(Reason::WithoutFencing {
+                        node,
+                        why: why @ (AddressReason::OwnerSilent | AddressReason::OwnerHangs),
+                    }),
+                    _,
+                ) => self.taken_without_fencing(event, node.as_str(), *why),
+                (_, Some((state, owner))) => self.taken(event, state, owner),
                 // Without a failure before it, this is a planned move.
-                None => self.mark(event, Phase::Stopped),
+                (_, None) => self.mark(event, Phase::Stopped),
             },
             "service-stopped" | "service-disabled" => {
                 self.owners.remove(service);
@@ -481,6 +490,37 @@ impl Scan {
         }
     }
 
+    /// The cluster has taken the service from a lost node that it has not fenced. The loss ends with its last service.
+    fn taken_without_fencing(&mut self, event: &Event, node: &str, why: AddressReason) {
+        let loss = self.open_loss(node);
+        let is_late = |index: usize| event.at - self.losses[index].noticed > PROBES_MS_MAX;
+        if why == AddressReason::OwnerSilent && loss.is_some_and(is_late) {
+            self.drop_assumed_outage(&event.subject);
+            self.owners.remove(event.subject.as_str());
+            self.fail(event).failure.get_or_insert_with(|| why.sentence(&node.into()).into());
+        } else {
+            self.taken(event, ServiceState::Recovering.name(), node);
+        }
+        self.mark(event, Phase::Probed);
+        let Some(index) = loss.filter(|_| !self.owners.values().any(|owner| owner == node)) else { return };
+        let course = match why {
+            AddressReason::OwnerHangs => {
+                sentence!("{node} no longer served clients, so its services moved without fencing", node)
+            }
+            _ => {
+                sentence!("{node} no longer answered for the floating IP, so its services moved without fencing", node)
+            }
+        };
+        self.losses[index].fenced = Some(course.into());
+        self.close_loss(index, event.at, Phase::Probed);
+    }
+
+    /// The service has kept running on its lost owner.
+    fn drop_assumed_outage(&mut self, service: &str) {
+        let is_assumed = |it: &ServiceOutage| it.cause.is_some() && it.until.is_none() && it.marks.is_empty();
+        self.outages.retain(|outage| outage.service != service || !is_assumed(outage));
+    }
+
     /// Reconciles with the status: ends resolved outages and adds missing ones.
     pub(super) fn compare(&mut self, status: &ClusterStatus) {
         let status_at = ms(status.at);
@@ -500,7 +540,9 @@ impl Scan {
             }
         }
         for service in &status.services {
-            if let Reason::NodeLost { node } = &service.reason
+            if service.cut_off_owner().is_some() {
+                self.drop_assumed_outage(service.name.as_str());
+            } else if let Reason::NodeLost { node } = &service.reason
                 && service.owner.is_none()
                 && !self.deleted.contains(service.name.as_str())
                 && let Some(index) = self.open_loss(node.as_str())

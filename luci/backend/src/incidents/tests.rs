@@ -106,6 +106,46 @@ fn loss_says_how_it_was_detected_and_fenced_and_begins_with_the_failure() {
     assert_eq!(course(None, 45_000), "35000 rgmanager on n1 ended and did not restart in time");
 }
 
+/// web runs on n1, which is lost at 35 s. n2 takes over at `at` without fencing, and n1 returns at 200 s.
+fn failover_without_fencing(at: i64) -> Vec<Event> {
+    let mut events = events(&format!(
+        "1600 service:web service-started Service service:web is now running on n1
+        35000 n1 node-lost n1 stopped responding
+        {at} service:web service-recovering Service service:web is recovering, was on n1
+        {at} service:web service-starting Starting service service:web on n2
+        {} service:web service-started Service service:web is now running on n2
+        200000 n1 node-joined n1 joined the cluster",
+        at + 400
+    ));
+    let why = model::status::AddressReason::OwnerSilent;
+    events[3].data.because = Some(model::status::Reason::WithoutFencing { node: "n1".into(), why });
+    events
+}
+
+#[test]
+fn failover_without_fencing_is_over_before_the_node_returns() {
+    let events = failover_without_fencing(35_200);
+    for known in [&events[..], &events[1..]] {
+        assert_eq!(told(known, None, 300_000), ["service:web 32000-35600: Noticed 3000, Probed 200, Started 400"]);
+        let incident = incidents(known, TIMING, None, 300_000).remove(0);
+        assert_eq!(incident.until, Some(35_600));
+        assert!(incident.losses[0].course()[1].ends_with("moved without fencing"));
+    }
+}
+
+#[test]
+fn service_without_fencing_is_not_down_while_its_lost_owner_answers() {
+    let events = failover_without_fencing(90_000);
+    assert_eq!(told(&events, None, 300_000), ["service:web 90000-90400: Started 400", "(n1 32000-90000)"]);
+    let web = json!({ "name": "service:web", "state": "recoverable", "frozen": false, "partial": false, "restarts": 0,
+        "reason": { "code": "node-lost", "node": "n1" }, "resources": [],
+        "waits_for": { "code": "without-fencing", "node": "n1", "why": "still-answers" } });
+    let node = json!({ "id": 1, "name": "n1", "configured": true, "local": false, "online": false, "member": "lost" });
+    let status = json!({ "cluster": "alpha", "at": 50_000, "local": 2, "phase": "member", "locked": false,
+        "quorum": { "quorate": true }, "waits_for_fencing_of": ["n1"], "nodes": [node], "services": [web] });
+    assert_eq!(told(&events[4..], Some(&serde_json::from_value(status).unwrap()), 50_000), ["(n1 32000-)"]);
+}
+
 #[test]
 fn service_is_down_while_fencing_its_owner_fails() {
     let events = events(

@@ -76,6 +76,7 @@ pub(in crate::http) async fn node_page(
         name: name.to_owned(),
         root: node_address(&cluster, name),
         methods: methods(configured, conf.as_ref()),
+        needs_fencing: conf.iter().all(|conf| conf.needs_fencing()),
         standings: standings_panel(app, &cluster, Some(name)).await?,
         devices: devices.map(|d| DeviceChoice { name: d.name.clone(), agent: d.agent.clone() }).collect(),
         domains: domains.collect(),

@@ -2,12 +2,14 @@
 
 use axum::extract::{Path, Query, State};
 use backend::app::configuration::conf::CurrentConf;
+use backend::app::configuration::drafts::adds_double_runs;
 use backend::app::services::rename_and_copy::check_name as check_service_name;
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use management::setup::databases;
 use model::conf::check::services::data;
-use model::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec};
+use model::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec, apply_all};
+use model::conf::services::without_fencing::REQUIRE_FENCING;
 use model::ids::ServiceName;
 use model::sentence;
 use model::sentence::Text;
@@ -37,6 +39,7 @@ fn service_attributes(fields: &Fields) -> Result<AttributeChanges, AppError> {
     let mut changes = AttributeChanges::from([
         ("autostart".to_owned(), (!fields.checked("autostart")).then(|| "0".to_owned())),
         ("exclusive".to_owned(), fields.checked("exclusive").then(|| "1".to_owned())),
+        (REQUIRE_FENCING.to_owned(), fields.checked("skips_fencing").then(|| "0".to_owned())),
         ("domain".to_owned(), fields.optional("domain")),
         ("recovery".to_owned(), recovery),
         ("max_restarts".to_owned(), max_restarts.map(|max| max.to_string())),
@@ -62,6 +65,7 @@ fn sent_form(fields: &Fields, known: &WorkingConf) -> ServiceForm {
         name: text("name"),
         autostart: fields.checked("autostart"),
         exclusive: fields.checked("exclusive"),
+        skips_fencing: fields.checked("skips_fencing"),
         domain: text("domain"),
         recovery: text("recovery"),
         max_restarts: text("max_restarts"),
@@ -169,8 +173,16 @@ async fn save(
         service.resources.push(ResourceSpec { kind, reference: None, attributes, actions, children });
     }
     let all = edits(app, known, fields, outline, service).await?;
-    let done = app.change_conf(who, cluster, fields.base()?, sentence!("{name} added", name), |_| Ok(all)).await?;
-    Ok(NextPage::version(service_address(cluster, name.as_str()), sentence!("Service {bare} created", bare), done))
+    let asked = fields.base()?;
+    let mut base = asked;
+    if fields.checked("skips_fencing") {
+        let mut document = known.document.clone();
+        base.to_draft |=
+            apply_all(&mut document, &all).is_ok() && adds_double_runs(&known.document.print(), &document.print());
+    }
+    let done = app.change_conf(who, cluster, base, sentence!("{name} added", name), |_| Ok(all)).await?;
+    let address = service_address(cluster, name.as_str());
+    Ok(NextPage::placement(cluster, address, sentence!("Service {bare} created", bare), asked, done))
 }
 
 pub(crate) async fn edit(

@@ -19,9 +19,10 @@ use model::ids::{ServiceName, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence::Text;
 use model::status::{
-    ClientCheckState, ClusterStatus, Command, CopyRole, DatabaseReason, FactKind, FactSeverity, Failure, FenceAttempt,
-    FenceConfirmationKind, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict, FencingStatus, FencingStep,
-    Protection, Reaction, Reason, RequestStatus, ServiceStatus, Subject, WatchdogStatus,
+    AddressReason, ClientCheckState, ClusterEvidence, ClusterStatus, Command, CopyRole, DatabaseReason, FactKind,
+    FactSeverity, Failure, FenceAttempt, FenceConfirmationKind, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict,
+    FencingStatus, FencingStep, Protection, Reaction, Reason, RequestStatus, ServiceEvidence, ServiceStatus, Subject,
+    WatchdogStatus,
 };
 use model::survival::{Fault, WeakPoint, WeakPointCause};
 use procedures::clusters::maintenance;
@@ -47,6 +48,9 @@ const SERVICES: &str = r#"
 <service name="files"><ip address="10.0.0.81/24"/><systemd name="smbd" unit="smbd.service"/></service>
 <service name="mail"><ip address="10.0.0.25/24"/><systemd name="postfix" unit="postfix.service"/></service>
 <service name="web"><ip address="10.0.0.80/24"/><systemd name="nginx" unit="nginx.service"/>
+<clientcheck type="http"/></service>"#;
+const WITHOUT_FENCING: &str = r#"
+<service name="web" require_fencing="0"><ip address="10.0.0.80/24"/><systemd name="nginx" unit="nginx.service"/>
 <clientcheck type="http"/></service>"#;
 /// What fence_ipmilan prints if its board has no power.
 const NO_BOARD: &str =
@@ -105,6 +109,33 @@ impl Situation {
             }
         });
         situation
+    }
+
+    /// No fence methods, and only `web`, which needs none.
+    async fn without_fencing() -> Self {
+        let situation = Self::new(Fencing::None, WITHOUT_FENCING).await;
+        situation.fake.change(|world| {
+            world.evidence = Some(ClusterEvidence { needs_no_fencing: true, ..ClusterEvidence::default() });
+            world.service_evidence = Some(ServiceEvidence { skips_fencing: true, ..ServiceEvidence::default() });
+        });
+        situation
+    }
+
+    /// The others notice the loss of node1, and cannot fence it.
+    fn lose_node1_unfenced(&self, seconds_ago: u64) {
+        self.event(seconds_ago, "node1", FactKind::NodeLost, "node1 stopped responding");
+        let fencing = FencingStatus {
+            since: self.ago(seconds_ago),
+            attempt: 0,
+            step: FencingStep::NoMethod,
+            by: None,
+            method: None,
+            last: None,
+            next_attempt_at: None,
+            advice: String::new(),
+        };
+        self.power("node1", false);
+        self.fake.change(|world| world.fencing.insert("node1".into(), fencing));
     }
 
     /// Fencing is untested.
@@ -480,6 +511,32 @@ async fn failed_node_has_no_fence_method() {
     let situation = Situation::new(Fencing::None, SERVICES).await;
     situation.lose_node1(200, |it| (it.attempt, it.step, it.method) = (0, FencingStep::NoMethod, None));
     situation.is("failed_node_has_no_fence_method").await;
+}
+
+#[tokio::test]
+async fn healthy_without_fencing() {
+    Situation::without_fencing().await.is("healthy_without_fencing").await;
+}
+
+#[tokio::test]
+async fn service_has_moved_without_fencing() {
+    let situation = Situation::without_fencing().await;
+    situation.lose_node1_unfenced(200);
+    let reason = Reason::WithoutFencing { node: "node1".into(), why: AddressReason::OwnerSilent };
+    situation.event(200, "service:web", FactKind::ServiceRecovering, "Service service:web is recovering, was on node1");
+    situation.fake.change(|world| world.facts.last_mut().expect("a fact").reason = Some(reason.clone()));
+    situation.start("service:web", "node2", 198, reason);
+    situation.is("service_has_moved_without_fencing").await;
+}
+
+#[tokio::test]
+async fn cut_off_node_still_answers_without_fencing() {
+    let situation = Situation::without_fencing().await;
+    situation.lose_node1_unfenced(200);
+    situation.set("service:web", ServiceState::Recoverable, None, 200, Reason::NodeLost { node: "node1".into() });
+    let reason = Reason::WithoutFencing { node: "node1".into(), why: AddressReason::StillAnswers };
+    situation.edit_web(move |web| web.waits_for = Some(reason.clone()));
+    situation.is("cut_off_node_still_answers_without_fencing").await;
 }
 
 #[tokio::test]

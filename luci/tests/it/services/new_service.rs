@@ -85,6 +85,26 @@ async fn domain_resources_and_service_are_one_version_or_nothing() {
 }
 
 #[tokio::test]
+async fn service_without_fencing_is_refused_with_a_disk_and_reviewed_with_a_job() {
+    const JOB: &str = "row=r2&r2-kind=script&r2-a-name=run&r2-a-file=/etc/init.d/cron";
+    let mut stage = cluster().await;
+    let before = stage.conf("node1");
+    let refused = send(&mut stage, PAGE, &["name=web&skips_fencing=on", IP, DISK]).await;
+    assert!(refused.text().contains("fs:data has shared or replicated data"), "{}", refused.text());
+    assert_eq!(stage.conf("node1"), before);
+
+    assert_saved(&send(&mut stage, PAGE, &["name=web&skips_fencing=on", IP]).await);
+    let saved = stage.conf("node1");
+    assert!(saved.contains("require_fencing=\"0\""), "{saved}");
+
+    let address = "row=r1&r1-kind=ip&r1-a-address=10.0.0.6";
+    assert_saved(&send(&mut stage, PAGE, &["name=jobs&skips_fencing=on", address, JOB]).await);
+    assert_eq!(stage.conf("node1"), saved);
+    let review = stage.browser.get("/clusters/alpha/draft").await.text();
+    assert!(review.contains("the jobs of script:run may run twice"), "{review}");
+}
+
+#[tokio::test]
 async fn shared_resources_are_offered_while_usable_and_former_fields_still_nest_them() {
     let mut stage = cluster().await;
     for resource in ["kind=ip&a-address=10.0.0.5", "kind=script&a-name=run&a-file=/etc/init.d/run"] {

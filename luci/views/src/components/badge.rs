@@ -7,7 +7,7 @@ use backend::repo::requests::RequestState;
 use backend::repo::tasks::{StepState, TaskState};
 use management::health::is_down;
 use model::rhel6_text::ServiceState;
-use model::status::{Membership, NodeStatus, ResourceState, ServiceStatus};
+use model::status::{FencingStep, Membership, NodeStatus, ResourceState, ServiceStatus};
 
 /// A state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -94,6 +94,7 @@ pub fn service(state: ServiceState) -> Badge {
 pub fn of_service(status: &ServiceStatus) -> Badge {
     let badge = service(status.state);
     match status.state {
+        _ if status.cut_off_owner().is_some() => Badge { kind: Kind::Warn, word: "on a cut-off node" },
         _ if status.checks.iter().any(|check| check.state.is_failed()) => {
             Badge { kind: if status.frozen { Kind::Warn } else { Kind::Bad }, word: "not serving clients" }
         }
@@ -120,6 +121,10 @@ pub fn node(status: &NodeStatus) -> Badge {
         Membership::Joining => badge(Kind::Busy, "joining"),
         Membership::Grace => badge(Kind::Warn, "rgmanager not responding"),
         Membership::Lost => NOT_RESPONDING,
+        // The cluster only intends to fence it.
+        Membership::Victim if status.fencing.as_ref().is_some_and(|it| it.step == FencingStep::NoMethod) => {
+            NOT_RESPONDING
+        }
         Membership::Victim => badge(Kind::Bad, "being fenced"),
         Membership::Absent if status.online => badge(Kind::Warn, "online, rgmanager stopped"),
         Membership::Absent => badge(Kind::Off, NOT_A_MEMBER.word),

@@ -20,7 +20,7 @@ const SOLVED_MAX: usize = 20;
 /// Name and meaning of a check.
 fn words(check: Check) -> (&'static str, &'static str) {
     match check {
-        Check::Fencing => ("Fencing", "Every node has a fence method, and its fence devices respond."),
+        Check::Fencing => ("Fencing", "Every node that needs a fence method has one, and its fence devices respond."),
         Check::Secrets => ("Passwords", "Every node has the passwords that the configuration requires."),
         Check::Versions => ("Versions", "Programs and agents are the same on all nodes."),
         Check::Clock => ("Clocks", "The clocks of the nodes agree."),

@@ -6,7 +6,7 @@ use backend::clock;
 use backend::language::filters;
 use backend::repo::accounts::users::Role;
 use backend::watcher::Snapshot;
-use management::health::{LastRun, Readiness, ReadinessAnswer, ReadinessStatus, Severity};
+use management::health::{LastRun, Readiness, ReadinessAnswer, ReadinessStatus, Severity, caveat};
 use model::ids::Time;
 use model::sentence::Text;
 
@@ -23,6 +23,8 @@ pub struct VerdictPanel {
     badge: Badge,
     exception: Option<Text>,
     sentence: Text,
+    /// What services without fencing do not promise.
+    caveat: Option<Text>,
     rows: Vec<Readiness>,
     left_out: usize,
 }
@@ -56,7 +58,8 @@ impl VerdictPanel {
         };
         let (exception, cluster) = (overall.and_then(|answer| answer.exception()), cluster.to_owned());
         let may_rehearse = who.may(Role::Administrator);
-        Self { cluster, may_rehearse, badge, exception, sentence: health.headline, rows, left_out }
+        let caveat = snapshot.live().and_then(caveat).map(Text::from);
+        Self { cluster, may_rehearse, badge, exception, sentence: health.headline, caveat, rows, left_out }
     }
 
     /// The badge of an answer, and the age of its evidence.

@@ -105,7 +105,7 @@ fn class(phase: Phase) -> &'static str {
         Phase::Ongoing => "lasting",
         Phase::Stopped => "stopping",
         Phase::Waited | Phase::Disabled => "off",
-        Phase::Fenced => "fence",
+        Phase::Fenced | Phase::Probed => "fence",
         Phase::Returned | Phase::Quorum | Phase::Answered => "warn",
         Phase::Started => "busy",
     }
@@ -260,6 +260,7 @@ fn lanes(incident: &Incident, now: i64) -> Vec<TimelineLane> {
         let mut states = vec![(loss.from, if loss.node.is_empty() { "no quorum" } else { "not responding" }, "bad")];
         states.extend(loss.until.map(|at| match loss.ended_by {
             Phase::Fenced => (at, "fenced", "off"),
+            Phase::Probed => (at, "not responding", "off"),
             _ => (at, "available", "ok"),
         }));
         lane(&loss.node, &states)

@@ -52,6 +52,10 @@ pub(crate) fn steps(
     let node = problem.nodes.first().filter(|_| problem.kind == ProblemKind::NodeFailed);
     let node = node.and_then(|name| status.node(name));
     let Some((node, fencing)) = node.and_then(|node| Some((node, node.fencing.as_ref()?))) else { return Vec::new() };
+    // The headline says what has become of the services, and none of them waits for these steps.
+    if status.needs_no_fencing() {
+        return Vec::new();
+    }
     let first = match problem.planned {
         true => sentence!("Requested fencing of {name}", name = node.name),
         false => sentence!("{name} stopped responding", name = node.name),

@@ -15,7 +15,9 @@ use model::ids::NodeName;
 use model::sentence;
 use model::sentence::Text;
 use model::status::failure_watch::Watch;
-use model::status::{FenceConfirmationKind, FencingStatus, FencingStep, Membership, NodeStatus, fencing_advice};
+use model::status::{
+    FenceConfirmationKind, FencingStatus, FencingStep, Membership, NodeStatus, advice_without_fencing, fencing_advice,
+};
 
 use super::usage::GraphsPanel;
 use crate::components::badge::{self, Badge, Kind};
@@ -229,7 +231,7 @@ impl NodePanel {
                 },
             ),
             last_fenced: status.and_then(last_fenced),
-            fencing_advice: status.and_then(|node| Some(advice(node, node.fencing.as_ref()?))),
+            fencing_advice: status.and_then(|node| Some(advice(node, node.fencing.as_ref()?, snapshot))),
             fencing_last: status.and_then(last_attempt),
             alarms: status
                 .iter()
@@ -300,6 +302,8 @@ pub struct NodePage {
     /// Path of this page.
     pub root: String,
     pub methods: Vec<MethodForm>,
+    /// Some service waits for fencing if a node fails.
+    pub needs_fencing: bool,
     /// Test status of each fence method.
     pub standings: StandingsPanel,
     pub devices: Vec<DeviceChoice>,
@@ -363,7 +367,10 @@ pub fn fencing_note(node: &NodeStatus) -> Text {
 }
 
 /// What to do about the fencing of a node. The pages have a button for the command that the engine suggests.
-pub fn advice(node: &NodeStatus, fencing: &FencingStatus) -> Text {
+pub fn advice(node: &NodeStatus, fencing: &FencingStatus, snapshot: &Snapshot) -> Text {
+    if snapshot.live().is_some_and(model::status::ClusterStatus::needs_no_fencing) {
+        return advice_without_fencing(&node.name, fencing.step, fencing.last.as_ref()).into();
+    }
     beside_button(fencing_advice(&node.name, node.member, fencing.step, fencing.last.as_ref()))
 }
 

@@ -22,7 +22,7 @@ use model::placement::is_allowed;
 use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::Text;
-use model::status::{ClusterStatus, CopyRole, FencingStep, Membership, NodeStatus, ReadyState, ServiceStatus};
+use model::status::{ClusterStatus, CopyRole, Membership, NodeStatus, ReadyState, ServiceStatus};
 
 use crate::components::age::Age;
 use crate::components::badge::{self, Badge, Kind};
@@ -281,7 +281,7 @@ fn groups(health: &Health, status: &ClusterStatus, around: &MatrixContext<'_>) -
     for (group, problem) in problems.iter().enumerate().rev() {
         group_of.extend(problem.services.iter().map(|service| (service, group)));
     }
-    let causes = problems.iter().map(|problem| Some(heading(problem))).chain([None]);
+    let causes = problems.iter().map(|problem| Some(heading(problem, status))).chain([None]);
     let mut groups: Vec<Group> = causes.map(|cause| Group { cause, rows: Vec::new() }).collect();
     for (place, service) in status.services.iter().enumerate() {
         let group = group_of.get(&service.name).copied();
@@ -292,8 +292,12 @@ fn groups(health: &Health, status: &ClusterStatus, around: &MatrixContext<'_>) -
     groups
 }
 
-fn heading(problem: &Problem) -> Text {
+fn heading(problem: &Problem, status: &ClusterStatus) -> Text {
+    let skips_fencing = |name| status.service(name).is_some_and(ServiceStatus::skips_fencing);
     match (problem.kind, problem.nodes.first()) {
+        (ProblemKind::NodeFailed, Some(name)) if problem.services.iter().any(skips_fencing) => {
+            sentence!("{name} stopped responding", name).into()
+        }
         (ProblemKind::NodeFailed, Some(node)) => sentence!("Waiting for {node} to be fenced", node).into(),
         (ProblemKind::NoQuorum, _) => sentence!("Waiting for quorum").into(),
         _ => problem.summary.clone(),
@@ -356,11 +360,7 @@ fn column(node: &NodeStatus, snapshot: &Snapshot) -> Column {
     let is_here = |service: &&ServiceStatus| service.running_on().contains(&&node.name);
     Column {
         name: node.name.clone(),
-        badge: match &node.fencing {
-            // The cluster only intends to fence it.
-            Some(fencing) if live.is_some() && fencing.step == FencingStep::NoMethod => badge::NOT_RESPONDING,
-            _ => node_badge(Some(node), snapshot),
-        },
+        badge: node_badge(Some(node), snapshot),
         note,
         services: live
             .filter(|status| is_member && !status.services.is_empty())
@@ -418,7 +418,7 @@ fn row(
     let is_in_cell = cells.iter().any(|cell| matches!(cell.kind, CellKind::Here(_) | CellKind::Down(_)));
     let classes = [
         (problem.is_some(), "problem"),
-        (service.state != ServiceState::Started || down.is_some(), "stopped"),
+        ((service.state != ServiceState::Started && service.cut_off_owner().is_none()) || down.is_some(), "stopped"),
         (is_in_cell, "placed"),
     ];
     let shown = match down {
@@ -495,6 +495,9 @@ fn cell(
     let was_here = service.owner.as_ref().or(service.last_owner.as_ref()) == Some(&node.name);
     if let Some(age) = down.filter(|_| was_here && is_lost) {
         return make(CellKind::Down(age), why(service), None);
+    }
+    if live && service.cut_off_owner() == Some(&node.name) {
+        return make(CellKind::Here(badge::of_service(service)), why(service), None);
     }
     if service.owner.as_ref() == Some(&node.name) {
         let badge = Some(owner_badge(service, conf))

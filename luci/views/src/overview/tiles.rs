@@ -13,6 +13,7 @@ use backend::repo::history::events::Event;
 use backend::url::part;
 use backend::watcher::Snapshot;
 use management::health::{Severity, awaits_reboot, unless};
+use model::conf::services::without_fencing;
 use model::conf::types::Conf;
 use model::detection::forecast::slowest;
 use model::sentence;
@@ -145,6 +146,9 @@ fn forecast(survival: &Survival, status: &ClusterStatus, events: &[Event]) -> Fo
         (Some((least, most)), Some(start)) => {
             sentence!("Back in {time}", time = range(least + start, most + start)).into()
         }
+        (Some((least, most)), None) if status.needs_no_fencing() => {
+            sentence!("Failover begins in {time}", time = range(least, most)).into()
+        }
         (Some((least, most)), None) => sentence!("Fenced in {time}", time = range(least, most)).into(),
         (None, _) => Text::default(),
     };
@@ -167,6 +171,9 @@ fn fencing(snapshot: &Snapshot, conf: Option<&Conf>, who: &Principal) -> Tile {
     match all {
         0 => return tile(Text::default(), Text::default()),
         1 => return tile("Not needed".into(), "The cluster has one node".into()),
+        _ if conf.is_some_and(|conf| !conf.needs_fencing()) && nodes.iter().any(|node| node.methods.is_empty()) => {
+            return tile("Not needed".into(), without_fencing::caveat().into());
+        }
         _ if records.unprotected.len() == all => return tile("Not set up".into(), "No node has a fence method".into()),
         _ => {}
     }

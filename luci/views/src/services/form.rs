@@ -4,6 +4,7 @@ use askama::Template;
 use backend::language::filters;
 use model::conf::edit::Attributes;
 use model::conf::types::{Conf, Recovery, Service};
+use model::sentence::Text;
 
 use crate::Shell;
 use crate::components::form_errors::FormErrors;
@@ -15,6 +16,10 @@ pub struct ServiceForm {
     pub name: String,
     pub autostart: bool,
     pub exclusive: bool,
+    /// `require_fencing="0"`.
+    pub skips_fencing: bool,
+    /// Why the stored service cannot have that.
+    pub needs_fencing_because: Option<Text>,
     pub domain: String,
     pub recovery: String,
     pub max_restarts: String,
@@ -64,6 +69,7 @@ impl ServiceForm {
         let rows = [
             ("autostart", flag(self.autostart), flag(other.autostart)),
             ("exclusive", flag(self.exclusive), flag(other.exclusive)),
+            ("require_fencing", flag(!self.skips_fencing), flag(!other.skips_fencing)),
             ("domain", self.domain.clone(), other.domain.clone()),
             ("recovery", self.recovery.clone(), other.recovery.clone()),
             ("max_restarts", self.max_restarts.clone(), other.max_restarts.clone()),
@@ -85,6 +91,8 @@ impl ServiceForm {
             name: String::new(),
             autostart: true,
             exclusive: false,
+            skips_fencing: false,
+            needs_fencing_because: None,
             domain: String::new(),
             recovery: "relocate".into(),
             max_restarts: String::new(),
@@ -114,6 +122,11 @@ impl ServiceForm {
             name: service.name.bare().to_owned(),
             autostart: service.autostart,
             exclusive: service.exclusive > 0,
+            skips_fencing: service.skips_fencing,
+            needs_fencing_because: conf
+                .why_fencing_is_required(service)
+                .filter(|_| !service.skips_fencing)
+                .map(Text::from),
             domain: service.domain.as_ref().map_or_else(String::new, ToString::to_string),
             recovery: service.recovery.name().into(),
             max_restarts: text("max_restarts"),
@@ -150,7 +163,8 @@ impl ServiceForm {
         }
         let texts = [&self.max_restarts, &self.restart_expire_time, &self.memory, &self.cpus, &self.targets];
         let has_rules = [&self.depend, &self.after, &self.needs].iter().any(|names| !names.is_empty());
-        !self.autostart || self.exclusive || self.copies || has_rules || texts.iter().any(|text| !text.is_empty())
+        let has_flags = !self.autostart || self.exclusive || self.copies || self.skips_fencing;
+        has_flags || has_rules || texts.iter().any(|text| !text.is_empty())
     }
 
     pub fn has_new_domain(&self) -> bool {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use management::wire::api::{ConfAccepted, ProblemCode, PutConf};
-use model::conf::check::services::data;
+use model::conf::check::services::{data, without_fencing};
 use model::conf::edit::{self, Edit, EditError};
 use model::conf::services::data_id;
 use model::conf::types::Conf;
@@ -178,8 +178,17 @@ impl ConfChange<'_> {
         let missed = handed?;
         let mut warnings = app.new_agent_differences(self.cluster, &current.loaded, &loaded_now).await?;
         warnings.extend(Box::pin(app.missing_programs(self.cluster, &current.loaded, &loaded_now)).await?);
+        warnings.extend(fencing_warnings(&current.loaded, &loaded_now));
         Ok(ChangeOutcome { version: stored.version, missed, warnings, draft: None, still_wrong: wrong_before })
     }
+}
+
+/// What a service without fencing may now do twice, and a short token that would now get a node fenced.
+fn fencing_warnings(before: &LoadedConf, after: &LoadedConf) -> Vec<Text> {
+    let short_token = |loaded: &LoadedConf| loaded.findings.iter().find(|it| it.rule == "token-short").cloned();
+    let token = short_token(after).filter(|_| short_token(before).is_none());
+    let token = token.map(|it| Text::clauses([it.text, it.hint]));
+    without_fencing::review_new_risks(before, after).into_iter().map(|risk| risk.text).chain(token).collect()
 }
 
 pub(in crate::app) fn moved(base: ConfVersion, now: &StoredConf) -> AppError {

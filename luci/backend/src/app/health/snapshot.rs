@@ -57,7 +57,8 @@ impl App {
         let unpaired = configured.map(|node| node.name.clone()).filter(|name| !is_paired(name)).collect();
         // A single node has no peer to fence it.
         let conf = conf.as_deref().filter(|conf| conf.nodes.len() > 1);
-        let unprotected = conf.into_iter().flat_map(|conf| &conf.nodes).filter(|node| node.methods.is_empty());
+        let to_fence = conf.into_iter().filter(|conf| conf.needs_fencing()).flat_map(|conf| &conf.nodes);
+        let unprotected = to_fence.filter(|node| node.methods.is_empty());
         let unprotected = unprotected.map(|node| node.name.clone()).collect();
         let unproven = match conf {
             Some(conf) => self.unproven_methods(cluster, conf).await?,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::conf::cluster::corosync::detection_ms;
 use model::conf::types::Conf;
 use model::sentence::{Sentence, Text};
-use model::status::{Fact, FactSeverity, Reason, Subject};
+use model::status::{AddressReason, Fact, FactSeverity, Reason, Subject};
 
 use crate::ids::ClusterId;
 use crate::repo::db::Row;
@@ -54,6 +54,11 @@ impl Event {
     /// What happened.
     pub fn said(&self) -> Text {
         Text::new(self.text.clone(), self.data.sentence.clone())
+    }
+
+    /// Whether a service without fencing stops on one node because it runs on another.
+    pub fn is_of_second_owner(&self) -> bool {
+        matches!(self.data.because, Some(Reason::WithoutFencing { why: AddressReason::Yielded, .. }))
     }
 
     pub fn because(&self) -> Option<Text> {

@@ -154,7 +154,7 @@ async fn ask(app: &App, node: &Node, conf: Option<&Conf>) -> NodeFacts {
         let here = asked.saturating_add(took_ms).saturating_add(on_the_way / 2);
         Ok((health, ClockOffset { ahead_ms: there.saturating_sub(here), within_ms: on_the_way / 2 }))
     };
-    let configured = conf.map(|conf| conf.node(&node.name));
+    let has_method = |conf: &Conf| conf.node(&node.name).is_some_and(|node| !node.methods.is_empty());
     NodeFacts {
         name: node.name.clone(),
         health: match &report {
@@ -163,7 +163,7 @@ async fn ask(app: &App, node: &Node, conf: Option<&Conf>) -> NodeFacts {
         },
         report,
         has_agents: false,
-        has_fence_method: configured.map(|node| node.is_some_and(|node| !node.methods.is_empty())),
+        has_fence_method: conf.map(|conf| has_method(conf) || !conf.needs_fencing()),
     }
 }
 

@@ -10,9 +10,10 @@ use std::collections::BTreeSet;
 
 use model::conf::changes::delta::{Delta, ServiceChange};
 use model::conf::changes::diff::diff;
-use model::conf::check::services::data;
+use model::conf::check::services::{data, without_fencing};
 use model::conf::edit::{self, Edit};
 use model::conf::services::placement::PlacementRule;
+use model::conf::services::without_fencing::REQUIRE_FENCING;
 use model::conf::{self, Document, Finding, LoadedConf};
 use model::ids::{ConfVersion, ServiceName};
 use model::sentence;
@@ -199,6 +200,12 @@ fn repeat_steps(
     Ok((repeated, text))
 }
 
+/// Whether a service without fencing could do something twice after the change. The review of a draft says what.
+pub fn adds_double_runs(before: &str, after: &str) -> bool {
+    after.contains(REQUIRE_FENCING)
+        && !without_fencing::review_new_risks(&conf::load(before), &conf::load(after)).is_empty()
+}
+
 impl App {
     /// The configuration that a user sees and edits: the draft, or the latest version.
     pub async fn working_conf(&self, who: &Principal, cluster: &Cluster) -> Result<Option<StoredConf>, AppError> {
@@ -322,7 +329,8 @@ impl App {
             let edits = make(&current)?;
             let mut document = current.loaded.document;
             edit::apply_all(&mut document, &edits).map_err(|(_, error)| refused(error))?;
-            base.to_draft = self.disturbs(cluster, &document.print()).await?;
+            let text = document.print();
+            base.to_draft = adds_double_runs(&current.stored.text, &text) || self.disturbs(cluster, &text).await?;
         }
         self.change_conf(who, cluster, base, message, make).await
     }
@@ -504,6 +512,7 @@ impl App {
         let differences = self.agent_differences(cluster, &loaded).await?;
         let before = conf::load(&base.text);
         let mut findings = data::check_data(&before, &loaded);
+        findings.extend(without_fencing::review_new_risks(&before, &loaded));
         findings.extend(loaded.findings);
         conf::drop_known_errors(&before.findings, &mut findings);
         findings.extend(differences);
