@@ -177,6 +177,9 @@ fn wanted(name: &str, words: &[String]) -> Result<ServiceFromTemplate, CcsError>
                 .parse::<u16>()
                 .map_err(|_| CcsError::usage(format!("{key}= requires a port, not '{value}'")))?
                 .into(),
+            "require_fencing" => model::conf::cluster::watchdog::parse_switch(value.trim())
+                .ok_or_else(|| CcsError::usage("require_fencing= must be 1 or 0"))?
+                .into(),
             "template" | "cloud" => value.to_lowercase().into(),
             _ => value.into(),
         };
@@ -210,6 +213,7 @@ fn add_from_template(options: &Options, host: NodeConnection, words: &[String]) 
     }
     print(&wording::changes(&review.corrections));
     templates::announcement(&wanted).iter().for_each(|text| print(&format!("{text}\n")));
+    review.offer.iter().for_each(|text| print(&format!("{text}\n")));
     refuse_used_addresses(options, &nodes, |text| Ok(review.creation.edits(text)))?;
     if options.dry_run {
         return Ok(format!("The service can be created. {}", predict(&nodes, &review.creation.into())?));
