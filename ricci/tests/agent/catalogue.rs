@@ -282,6 +282,8 @@ async fn the_openapi_document_has_every_path() {
         calls::CLAIM.spec.path,
         calls::TASKS.spec.path,
         calls::TASK.spec.path,
+        calls::CONTINUE_TASK.spec.path,
+        calls::RECEIPTS.spec.path,
     ];
     for path in all {
         assert!(document["paths"].get(path).is_some(), "{path}");
