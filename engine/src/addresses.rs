@@ -74,11 +74,18 @@ pub struct HolderClaim {
     pub generation: u64,
     /// The node has just given the addresses up, so the other holder must announce them.
     pub has_yielded: bool,
+    /// Set by the driver on links other than those of the addresses.
+    pub is_indirect: bool,
 }
 
 impl HolderClaim {
+    /// How well the node is connected to the clients, as far as it knows.
+    pub(crate) fn connection(&self) -> (bool, bool) {
+        (self.has_carrier, self.reaches_targets)
+    }
+
     /// The holder with the higher rank keeps the addresses.
-    pub(crate) fn rank(&self) -> (bool, bool, u64, Reverse<NodeId>) {
-        (self.has_carrier, self.reaches_targets, self.generation, Reverse(self.node))
+    pub(crate) fn rank(&self) -> ((bool, bool), u64, Reverse<NodeId>) {
+        (self.connection(), self.generation, Reverse(self.node))
     }
 }

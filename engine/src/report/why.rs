@@ -16,7 +16,7 @@ use model::sentence;
 use model::status::{Reason, RequestStatus, ServiceStatus};
 
 use crate::engine::Engine;
-use crate::policy::next::NextStep;
+use crate::policy::next::{NextStep, Wait};
 use crate::policy::precedence::Queue;
 use crate::policy::services::{ServiceView, choose_node};
 use crate::runner::assignment::LocalQuorum;
@@ -49,6 +49,12 @@ impl Engine {
             target_moves: target_moves(conf, service, record, now),
             next_attempt_s: record.next_attempt().map(|at| at.since_ms(now).div_ceil(1000)),
             waits_for: match self.next_step(now, service) {
+                // The test without fencing says that already.
+                Some(NextStep::Wait(Wait::Addresses(_)))
+                    if matches!(shown.waits_for, Some(Reason::WithoutFencing { .. })) =>
+                {
+                    None
+                }
                 Some(NextStep::Wait(wait)) if self.may_decide() => wait.sentence(conf),
                 _ => None,
             },

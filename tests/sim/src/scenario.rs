@@ -297,6 +297,7 @@ impl<'a> Stage<'a> {
             ["network", "survives", "splits"] => sim.network.survives_splits = true,
             ["network", "has", "proxy-arp"] => sim.network.has_proxy_arp = true,
             ["network", "has", "isolated-ports"] => sim.network.has_isolated_ports = true,
+            ["network", "has", "another-link"] => sim.network.has_other_link = true,
             ["kernels", "answer"] => sim.network.kernels_answer = true,
             ["unplug", node] => sim.unplug(parse_node(node)?),
             ["target", target, word @ ("lost" | "reached"), ref nodes @ ..] => {

@@ -30,6 +30,8 @@ pub struct ServiceNetwork {
     pub has_proxy_arp: bool,
     /// The nodes do not hear each other.
     pub has_isolated_ports: bool,
+    /// A further link, which corosync does not use and no fault cuts.
+    pub has_other_link: bool,
     pending: BTreeMap<u64, PendingResult>,
     /// Since when two nodes that hear each other have this address.
     doubled: BTreeMap<(NodeId, NodeId, ResourceName), u64>,
@@ -109,6 +111,7 @@ impl Sim {
         self.network.survives_splits = self.rng.chance(350);
         self.network.kernels_answer = self.rng.chance(500);
         self.network.has_proxy_arp = self.rng.chance(200);
+        self.network.has_other_link = self.rng.chance(300);
     }
 
     /// Whether frames pass between two nodes.
@@ -138,10 +141,15 @@ impl Sim {
                 self.plan_result(id, pid, delay, PendingResult::Probe { job, id: probe, answers });
             }
             AddressTask::Claim(claim) => {
-                let neighbors = self.nodes.iter().filter(|(other, _)| self.are_neighbors(id, **other));
-                let daemons = Vec::from_iter(neighbors.filter_map(|(id, node)| Some((*id, node.daemon.as_ref()?.pid))));
-                for (other, pid) in daemons {
-                    self.plan_result(other, pid, 1, PendingResult::Claim(claim.clone()));
+                let daemons = self.nodes.iter().filter_map(|(id, node)| Some((*id, node.daemon.as_ref()?.pid)));
+                for (other, pid) in Vec::from_iter(daemons.filter(|(other, _)| *other != id)) {
+                    if self.are_neighbors(id, other) {
+                        self.plan_result(other, pid, 1, PendingResult::Claim(claim.clone()));
+                    }
+                    if self.network.has_other_link {
+                        let claim = HolderClaim { is_indirect: true, ..claim.clone() };
+                        self.plan_result(other, pid, 1, PendingResult::Claim(claim));
+                    }
                 }
             }
             AddressTask::Announce => self.note(|| format!("  n{id} announces the addresses of {}", job.service)),

@@ -18,7 +18,7 @@ const CLAIM_LIFE_MS: u64 = 1_000;
 pub(super) struct ClaimState {
     /// Set while this node sends claims.
     pub(super) next_at: Option<Time>,
-    /// The last claim of another node, and when it arrived.
+    /// The last claim of another node on a link of the addresses, and when it arrived.
     heard: Option<(Time, HolderClaim)>,
     /// As of the last state. A node has none while it rejoins.
     generation: u64,
@@ -48,6 +48,7 @@ impl Engine {
             reaches_targets: self.reaches_targets(&watch.name),
             generation: watch.claims.generation,
             has_yielded: false,
+            is_indirect: false,
         }
     }
 
@@ -86,7 +87,9 @@ impl Engine {
         let is_peer = claim.node != self.me && self.conf().is_some_and(|conf| conf.node_by_id(claim.node).is_some());
         if let Some(watch) = watch.filter(|_| is_peer) {
             self.answer_claim(now, watch, &claim, out);
-            watch.claims.heard = (!claim.has_yielded).then_some((now, claim));
+            if !claim.is_indirect {
+                watch.claims.heard = (!claim.has_yielded).then_some((now, claim));
+            }
         }
         self.addresses = watches;
     }
@@ -97,6 +100,8 @@ impl Engine {
             Holding::No => {}
             Holding::Remains if claim.has_yielded => {}
             Holding::Remains => watch.run(AddressTask::Remove, out),
+            // The link of the addresses may be split, and nothing shows on which side the clients are. Both serve.
+            Holding::Yes if claim.is_indirect && own.connection() >= claim.connection() => {}
             Holding::Yes if claim.has_yielded || own.rank() > claim.rank() => watch.run(AddressTask::Announce, out),
             Holding::Yes => {
                 watch.run(AddressTask::Remove, out);

@@ -190,9 +190,9 @@ impl Engine {
         (at, result): (Time, &ProbeResult),
     ) -> OutsideHolder {
         let claim = watch.claims.heard_at(at).filter(|claim| holders.contains(&claim.node));
-        // A claim can arrive by another link than the answers. This node would lose against it again.
-        let own_rank = (result.has_carrier, self.reaches_targets(&watch.name));
-        if let Some(claim) = claim.filter(|claim| (claim.has_carrier, claim.reaches_targets) >= own_rank) {
+        // If only one of several links is split, the two nodes would take the service from each other forever.
+        let own = (result.has_carrier, self.reaches_targets(&watch.name));
+        if let Some(claim) = claim.filter(|claim| record.owner.is_none() && claim.connection() >= own) {
             return OutsideHolder::Answers(claim.node);
         }
         let hung = record.addresses.taken_from.filter(|owner| owner.hangs).map(|owner| owner.node);

@@ -81,12 +81,16 @@ impl ClaimSocket {
     }
 
     pub(super) async fn send(&self, claim: &HolderClaim, addresses: &[FloatingAddress]) {
-        let Some(Ok(frame)) = self.key().await.map(|key| key.seal(claim)) else {
+        let Some(key) = self.key().await else {
             return tracing::debug!("cannot sign a claim: corosync's key is not readable");
         };
-        let indexes: BTreeSet<u32> = links_of(addresses).chain(other_links()).map(|link| link.index).collect();
-        for index in indexes {
-            if let Err(error) = node::ethernet::broadcast(self.socket.as_fd(), index, ETHER_TYPE, &frame) {
+        let direct: BTreeSet<u32> = links_of(addresses).map(|link| link.index).collect();
+        let others: BTreeSet<u32> = other_links().map(|link| link.index).collect();
+        for &index in direct.union(&others) {
+            let frame = key.seal(&HolderClaim { is_indirect: !direct.contains(&index), ..claim.clone() });
+            let sent =
+                frame.and_then(|frame| node::ethernet::broadcast(self.socket.as_fd(), index, ETHER_TYPE, &frame));
+            if let Err(error) = sent {
                 tracing::debug!("cannot send a claim on link {index}: {error}");
             }
         }
@@ -140,6 +144,7 @@ mod tests {
             reaches_targets: false,
             generation: 7,
             has_yielded: false,
+            is_indirect: false,
         };
         let key = ClaimKey::derive(b"key", "shop").unwrap();
         let frame = key.seal(&claim).unwrap();
