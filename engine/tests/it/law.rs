@@ -73,6 +73,7 @@ fn cluster(state: ServiceState, owner: Option<NodeId>) -> ReplicatedState {
         attributes: Default::default(),
         conf_conflict: None,
         power_off: Default::default(),
+        is_alone: false,
         requests: Vec::new(),
     }
 }

@@ -469,7 +469,7 @@ fn found(now: Time, hellos: &[&Message]) -> Message {
         view = hello.view;
         members.insert(id, hello.nonce);
     }
-    Message::Found { at: now, view, members }
+    Message::Found { at: now, view, members, is_alone: false }
 }
 
 #[test]
@@ -566,7 +566,8 @@ fn node_founds_only_once_despite_concurrent_founding() {
     assert!(matches!(said[..], [Message::Found { .. }]), "{said:?}");
     // node2 timed out waiting for node1 before it received node1's hello.
     let Message::Hello(hello) = &second else { panic!("it was a hello") };
-    let other = Message::Found { at: now, view: hello.view, members: BTreeMap::from([(NodeId(2), hello.nonce)]) };
+    let members = BTreeMap::from([(NodeId(2), hello.nonce)]);
+    let other = Message::Found { at: now, view: hello.view, members, is_alone: false };
     let said = sent(&mut one, now, delivered(2, &other));
     assert!(said.is_empty(), "{said:?}");
 }

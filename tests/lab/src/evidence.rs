@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::{Endpoint, Lab, host_name};
 
 const STATE: &str = "ip -br address; clustat; clustat --problems; clustat --ready; \
-    journalctl -q -o short-precise -n 150 -u rgmanager; grep -h 'membership\\|processor' /var/log/cluster/corosync.log | tail";
+    journalctl -q -o short-precise -n 80 -u rgmanager; grep -h 'membership\\|processor' /var/log/cluster/corosync.log | tail";
 const STATE_LIMIT: Duration = Duration::from_secs(30);
 const EVENTS: usize = 40;
 const JOURNAL_LINES: usize = 60;

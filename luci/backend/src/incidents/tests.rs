@@ -147,6 +147,31 @@ fn service_without_fencing_is_not_down_while_its_lost_owner_answers() {
 }
 
 #[test]
+fn missed_failover_without_fencing_ends_with_the_start_and_not_with_the_reboot() {
+    let status = |at: i64, owner: &str, reason: Value, last_fenced: Value| -> ClusterStatus {
+        let web = json!({ "name": "service:web", "state": "started", "frozen": false, "partial": false, "restarts": 0,
+            "owner": owner, "reason": reason, "resources": [], "last_transition": 12_000,
+            "evidence": { "skips_fencing": true } });
+        let node = json!({ "id": 1, "name": "n1", "configured": true, "local": true, "online": true,
+            "member": "member", "last_fenced": last_fenced });
+        let all = json!({ "cluster": "alpha", "at": at, "local": 1, "phase": "member", "locked": false,
+            "quorum": { "quorate": true }, "waits_for_fencing_of": [], "nodes": [node], "services": [web] });
+        serde_json::from_value(all).unwrap()
+    };
+    let autostart = json!({ "code": "autostart" });
+    let missed = |owner: &str, reason: Value| {
+        let before = status(10_000, "n1", autostart.clone(), Value::Null);
+        let rebooted = json!({ "at": 90_000, "how": { "how": "rebooted" }, "witnessed_gone": true });
+        let facts = StreamGap::new(before, model::ids::Time(10_000)).end(&status(91_000, owner, reason, rebooted));
+        Vec::from_iter(facts.iter().map(|fact| format!("{} {:?}", fact.at.0, fact.kind)))
+    };
+    let taken = json!({ "code": "without-fencing", "node": "n1", "why": "owner-silent" });
+    assert_eq!(missed("n2", taken), ["11999 NodeLost", "12000 ServiceRecovering", "12000 ServiceStarted"]);
+    // After a failback, the time of the failover is unknown.
+    assert_eq!(missed("n1", autostart.clone()), ["89999 NodeLost", "90000 NodeForgiven"]);
+}
+
+#[test]
 fn service_is_down_while_fencing_its_owner_fails() {
     let events = events(
         "1600 service:web service-started Service service:web is now running on n1

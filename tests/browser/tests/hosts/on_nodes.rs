@@ -49,7 +49,7 @@ impl NodeLuci {
         lab.sh_ok(place, "systemctl enable --now luci")?;
         let token = wait_for("luci's one-time link", FAILOVER, || {
             let journal = lab.journal(place, "luci").ok()?;
-            Some(journal.split_once("/setup?token=")?.1.split_whitespace().next()?.to_owned())
+            Some(journal.split_once("/setup?token=")?.1.split(['"', '\n']).next()?.to_owned())
         })?;
         let forward = lab.forward(0, Endpoint::Client, SocketAddr::from((place.address(), LUCI_PORT)))?;
         let console = Console::open(&format!("https://{}", forward.local()))?;

@@ -8,6 +8,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
+use model::rhel6_text::ServiceState;
 
 use super::{DATA, FORMING, RECOVERED, Report, SeededRng, running};
 use crate::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
@@ -28,8 +29,10 @@ const UNBLOCK_COROSYNC: &str = "nft delete table inet chaos";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fault {
-    /// Clients still reach both hosts.
+    /// On all links. Clients still reach both hosts.
     Split,
+    /// The other links still carry claims.
+    ServiceNetworkSplit,
     HeartbeatSplit,
     PulledCable,
     SilentCable,
@@ -42,9 +45,10 @@ enum Fault {
     PowerCycleInSplit,
 }
 
-const FAULTS: [Fault; 12] = [
+const FAULTS: [Fault; 13] = [
     Fault::Split,
     Fault::Split,
+    Fault::ServiceNetworkSplit,
     Fault::HeartbeatSplit,
     Fault::PulledCable,
     Fault::SilentCable,
@@ -61,6 +65,7 @@ impl Fault {
     fn kind(self) -> &'static str {
         match self {
             Self::Split => "split",
+            Self::ServiceNetworkSplit => "split of one network",
             Self::HeartbeatSplit => "blocked heartbeat",
             Self::PulledCable => "pulled cable",
             Self::SilentCable => "silent cable",
@@ -74,9 +79,10 @@ impl Fault {
 
     /// Returns the time from which clients must be served again.
     fn inject(self, lab: &Lab, host: usize) -> Result<SystemTime> {
-        let split = || lab.partition(&[&[1], &[2]], &[Nic::Ring0]);
+        let split = || lab.partition(&[&[1], &[2]], &Nic::ALL);
         match self {
             Self::Split => split(),
+            Self::ServiceNetworkSplit => lab.partition(&[&[1], &[2]], &[Nic::Ring0]),
             Self::HeartbeatSplit => lab.sh_ok(Endpoint::Host(host), BLOCK_COROSYNC).map(|_| SystemTime::now()),
             Self::PulledCable => lab.cut(host, &[Nic::Ring0], CableFault::Carrier),
             Self::SilentCable => lab.cut(host, &[Nic::Ring0], CableFault::Silent),
@@ -100,7 +106,11 @@ impl Fault {
     fn repair(self, lab: &Lab, host: usize) -> Result<SystemTime> {
         let begun = SystemTime::now();
         match self {
-            Self::Split | Self::PulledCable | Self::SilentCable | Self::PowerCycleInSplit => lab.heal(),
+            Self::Split
+            | Self::ServiceNetworkSplit
+            | Self::PulledCable
+            | Self::SilentCable
+            | Self::PowerCycleInSplit => lab.heal(),
             Self::HeartbeatSplit => lab.sh_ok(Endpoint::Host(host), UNBLOCK_COROSYNC).map(|_| begun),
             Self::Pause | Self::Freeze => lab.unhang(host),
             Self::Plug => lab.power_on(host).map(|_| begun),
@@ -146,7 +156,7 @@ impl Pair {
     /// Waits until the hosts have merged, and both services run.
     fn wait_whole(&self, limit: Duration) -> Result<()> {
         running(&self.cluster, &self.watches, limit)?;
-        self.cluster.lab.wait_survives("Yes", limit)
+        self.cluster.wait_state(1, "web", ServiceState::Started, limit).map(drop)
     }
 
     fn round(&self, fault: Fault, host: usize, lasts: Duration) -> Result<RoundTimes> {
@@ -194,7 +204,7 @@ pub fn run(seed: u64, continues: impl Fn(u32) -> bool, mut say: impl FnMut(&str)
     ensure!(Command::new("mkfs.ext4").args(["-q", &device]).status()?.success(), "cannot format {device}");
     let pair = Pair::boot(&device)?;
     let lab = &pair.cluster.lab;
-    pair.wait_whole(FORMING).with_context(|| lab.evidence())?;
+    pair.wait_whole(FORMING).and_then(|()| lab.wait_survives("Yes", FORMING)).with_context(|| lab.evidence())?;
     let mut chance = SeededRng { seed, drawn: 0 };
     let mut report = Report::default();
     let mut late = Vec::new();
@@ -217,6 +227,10 @@ pub fn run(seed: u64, continues: impl Fn(u32) -> bool, mut say: impl FnMut(&str)
         say(&line);
         if one_holder > ONE_HOLDER_WITHIN {
             late.push(format!("{line}\n{}", lab.evidence()));
+        }
+        // The standby needs seconds for its checks. Most faults come sooner than that after a merge.
+        if fault == Fault::PowerCycleInSplit || report.rounds % 5 == 0 {
+            lab.wait_survives("Yes", RECOVERED).with_context(|| format!("seed {seed}\n{story}\n{}", lab.evidence()))?;
         }
         *report.faults.entry(fault.kind()).or_default() += 1;
         report.recoveries.push(whole.as_secs_f64());

@@ -23,14 +23,20 @@ struct Site {
 }
 
 impl Site {
-    /// Leaves the hosts off. `more` is added to the service.
-    fn prepare(address: &str, more: &str) -> Self {
+    /// Leaves the hosts off.
+    fn prepare(address: &str) -> Self {
+        Self::prepare_with(address, |rm| rm)
+    }
+
+    /// `change` edits the content of `<rm>`.
+    fn prepare_with(address: &str, change: impl FnOnce(String) -> String) -> Self {
         let address: IpAddr = address.parse().unwrap();
         let prefix = if address.is_ipv4() { 24 } else { 64 };
         let rm = format!(
             "<service name=\"web\" require_fencing=\"0\"><ip address=\"{address}/{prefix}\"/>\
-             <systemd name=\"www\" unit=\"nginx\"/>{more}</service>"
+             <systemd name=\"www\" unit=\"nginx\"/></service>"
         );
+        let rm = change(rm);
         let options = ClusterOptions { rm, fencing: Fencing::Absent, token_ms: 1000, ..ClusterOptions::web(2) };
         Self { cluster: Cluster::prepare(options, LabOptions::hosts).unwrap(), address }
     }
@@ -75,7 +81,7 @@ impl Site {
 
 #[test]
 fn pulled_plug_is_survived_although_a_router_answers_for_every_address() {
-    let site = Site::prepare(SERVICE_ADDRESS, "");
+    let site = Site::prepare(SERVICE_ADDRESS);
     let lab = &site.cluster.lab;
     let _evidence = lab.evidence_on_panic();
     let (owner, standby) = site.start("Yes");
@@ -85,7 +91,7 @@ fn pulled_plug_is_survived_although_a_router_answers_for_every_address() {
     );
     lab.sh_ok(Endpoint::Luci, &proxy).unwrap();
     let router = lab.sh_ok(Endpoint::Luci, "ip -br link show eth0 | awk '{ print $3 }'").unwrap();
-    let resolve = format!("ip neighbour flush to {SERVICE_ADDRESS}; ping -c1 -W1 {SERVICE_ADDRESS}; ip neighbour");
+    let resolve = format!("ip neighbour flush to {SERVICE_ADDRESS}; curl -sm1 {SERVICE_ADDRESS}; ip neighbour");
     lab.pull_plug(owner).unwrap();
     site.cluster.wait_owner(standby, "web", standby, SOON).unwrap();
     assert_eq!(lab.holders(site.address), [standby]);
@@ -100,7 +106,7 @@ fn pulled_plug_is_survived_although_a_router_answers_for_every_address() {
 
 #[test]
 fn ipv6_address_stays_without_heartbeats_and_moves_after_a_cable_and_a_plug() {
-    let site = Site::prepare(ADDRESS_V6, "");
+    let site = Site::prepare(ADDRESS_V6);
     let lab = &site.cluster.lab;
     let _evidence = lab.evidence_on_panic();
     lab.sh_ok(Endpoint::Client, &format!("{ENABLE_IPV6} && ip address add fd00:77::200/64 dev eth0 nodad")).unwrap();
@@ -129,7 +135,7 @@ fn ipv6_address_stays_without_heartbeats_and_moves_after_a_cable_and_a_plug() {
 
 #[test]
 fn standby_on_an_isolated_port_says_so_and_takes_nothing_over() {
-    let site = Site::prepare(SERVICE_ADDRESS, "");
+    let site = Site::prepare(SERVICE_ADDRESS);
     let lab = &site.cluster.lab;
     let _evidence = lab.evidence_on_panic();
     // The hosts reach each other only through a router, which answers ARP requests for them.
@@ -154,7 +160,8 @@ fn standby_on_an_isolated_port_says_so_and_takes_nothing_over() {
 
 #[test]
 fn hanging_owner_is_replaced_by_its_client_check_and_yields_when_it_resumes() {
-    let site = Site::prepare(SERVICE_ADDRESS, "<clientcheck type=\"http\"/>");
+    let site =
+        Site::prepare_with(SERVICE_ADDRESS, |rm| rm.replace("</service>", "<clientcheck type=\"http\"/></service>"));
     let lab = &site.cluster.lab;
     let _evidence = lab.evidence_on_panic();
     let (owner, standby) = site.start("Yes");
@@ -165,13 +172,13 @@ fn hanging_owner_is_replaced_by_its_client_check_and_yields_when_it_resumes() {
     // The kernel of the hanging host still answers ARP requests, so a new client may ask it first.
     lab.sh_ok(Endpoint::Client, "ip neighbour flush all").unwrap();
     site.serves(standby);
-    shows(&site.cluster, standby, "clustat --problems", SERVICE_ADDRESS);
+    shows(&site.cluster, standby, "clustat --problems", "hangs, but still answers for the floating IP");
     site.reconnect(standby, |lab| lab.thaw(owner));
 }
 
 #[test]
 fn rebooting_switch_does_not_stop_the_server() {
-    let site = Site::prepare(SERVICE_ADDRESS, "");
+    let site = Site::prepare(SERVICE_ADDRESS);
     let lab = &site.cluster.lab;
     let _evidence = lab.evidence_on_panic();
     let (owner, standby) = site.start("Yes");
@@ -184,4 +191,31 @@ fn rebooting_switch_does_not_stop_the_server() {
     site.stays_on(owner);
     site.reconnect(owner, lab::Lab::heal);
     assert_eq!(server(), before);
+}
+
+/// The other links still carry claims, and both hosts have a carrier. Only the gateway shows whose port is dead.
+#[test]
+fn service_ends_up_on_the_switch_port_that_reaches_the_gateway() {
+    let gateway = Endpoint::Client.address();
+    let target = format!(
+        "<connectivity interval=\"1\" lost_after=\"3\"><target name=\"gateway\" address=\"{gateway}\"/></connectivity>"
+    );
+    let site = Site::prepare_with(SERVICE_ADDRESS, |rm| target + &rm);
+    let lab = &site.cluster.lab;
+    let _evidence = lab.evidence_on_panic();
+    let (owner, standby) = site.start("Yes");
+
+    let server = || sh(&site.cluster, owner, "systemctl show -p InvocationID nginx");
+    let before = server();
+    lab.cut(standby, &[Nic::Ring0], CableFault::Silent).unwrap();
+    // Until it has lost the gateway, the standby may hold the address where no client can see it.
+    shows(&site.cluster, standby, "journalctl -u rgmanager", "does not reach gateway");
+    wait_for("one holder", SOON, || (lab.holders(site.address) == [owner]).then_some(())).unwrap();
+    site.serves(owner);
+    site.reconnect(owner, lab::Lab::heal);
+    assert_eq!(server(), before);
+
+    lab.cut(owner, &[Nic::Ring0], CableFault::Silent).unwrap();
+    site.serves(standby);
+    site.reconnect(standby, lab::Lab::heal);
 }

@@ -1,5 +1,6 @@
 //! Tests on hosts in namespaces, with the installed packages and real faults.
 
+mod address_probes;
 mod admission;
 mod advice;
 mod alarms;
