@@ -73,6 +73,8 @@ pub enum Message {
     Progress { service: ServiceName, epoch: Epoch, resources: Vec<ResourceStatus> },
     /// The owner has stopped these resources, which a newer configuration removed from the service.
     Cleared { service: ServiceName, leftovers: Vec<Leftover> },
+    /// The sender knows that this virtual machine migrates to it. The owner waits for that.
+    GuestExpected { service: ServiceName, epoch: Epoch },
     /// The connectivity targets as seen by the sender, and which of them it has reached or lost since its last
     /// report.
     Sees { at: Time, incarnation: Incarnation, targets: Vec<TargetStatus>, changed: Vec<String> },
@@ -481,6 +483,7 @@ impl Message {
             Self::Attribute { .. } | Self::Replica(_) => Feature::Promotion,
             Self::Sees { .. } => Feature::Connectivity,
             Self::Cleared { .. } => Feature::SharedResources,
+            Self::GuestExpected { .. } => Feature::ExpectedGuests,
             Self::SnapshotPiece { .. } => Feature::SnapshotPieces,
             Self::Restarting { .. } => Feature::AnnouncedRestart,
             Self::Decide(decide) => return decide.decision.feature(),

@@ -11,6 +11,7 @@ mod databases;
 mod decisions;
 mod fencing;
 pub(crate) mod membership;
+mod migration;
 mod outbox;
 mod renames;
 mod requests;
@@ -565,6 +566,9 @@ impl Engine {
             Message::Cleared { service, leftovers } => {
                 self.fold(out, |state, _, _| state.fold_cleared(from, &service, &leftovers));
             }
+            Message::GuestExpected { service, epoch } => {
+                self.fold(out, |state, _, _| state.fold_guest_expected(from, &service, epoch));
+            }
             Message::Request { at, request } => self.fold(out, |state, conf, folded| {
                 if state.members.contains_key(&from) {
                     state.fold_request(at, conf, from, &request, folded);
@@ -711,6 +715,7 @@ impl Engine {
         let grants = Grants { state, me: self.me, quorum: may_start, lone_conf, changed: changed.as_ref() };
         self.runner.reconcile(now, grants, &mut out.actions, &mut reports);
         self.follow_fencing(now, quorum, out);
+        self.confirm_migrations(now, changed.as_ref(), out);
         self.send_reports(now, reports, out);
     }
 

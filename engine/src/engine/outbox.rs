@@ -29,6 +29,7 @@ enum Topic {
 enum Aspect {
     Addresses,
     Copy,
+    Guest,
     Preparation,
     Parts,
     Leftovers,
@@ -113,6 +114,7 @@ fn topic(message: &Message) -> Option<Topic> {
         Message::Copy { service, .. } => Topic::Service(service.clone(), Aspect::Copy),
         Message::Addresses { service, .. } => Topic::Service(service.clone(), Aspect::Addresses),
         Message::Cleared { service, .. } => Topic::Service(service.clone(), Aspect::Leftovers),
+        Message::GuestExpected { service, .. } => Topic::Service(service.clone(), Aspect::Guest),
         Message::Report(report) => match report.outcome {
             ReportOutcome::Started | ReportOutcome::StartFailed { .. } => {
                 Topic::Service(report.service.clone(), Aspect::Preparation)

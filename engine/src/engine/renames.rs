@@ -17,6 +17,7 @@ pub(super) fn update_report(renames: &Renames, message: &mut Message) {
         | Message::Addresses { service, .. }
         | Message::Yielded { service, .. }
         | Message::Copy { service, .. }
+        | Message::GuestExpected { service, .. }
         | Message::Cleared { service, .. } => {
             renames::follow(renames, service);
         }

@@ -190,6 +190,9 @@ impl ReplicatedState {
                 folded.fact(at, Subject::Node(name), FactSeverity::Error, FactKind::NodeLost, text, None);
             }
         }
+        for &id in left {
+            self.cancel_migrations_to(at, conf, id, folded);
+        }
         for lost in self.lost.values_mut() {
             if lost.running.is_some_and(|(by, _)| left.contains(&by)) {
                 lost.running = None;
@@ -340,6 +343,9 @@ impl ReplicatedState {
         }
         if !self.supports(Feature::MergedHalves) {
             self.forget_splits();
+        }
+        if !self.supports(Feature::ExpectedGuests) {
+            self.forget_confirmations();
         }
         if !self.supports(Feature::RecoveryPauses) {
             self.forget_all_early_failures();

@@ -35,7 +35,8 @@ impl LocalService {
                 reports.push(local.report(epoch, ReportOutcome::StoppedInquorate));
             }
             (Assignment::MigrateTo(_), ServiceActivity::Running(running)) => {
-                if running.change.is_some() {
+                let is_unconfirmed = ask.record.is_some_and(|record| record.migration.is_unconfirmed);
+                if running.change.is_some() || is_unconfirmed {
                     return;
                 }
                 agents.abort_checks(&running.checks);

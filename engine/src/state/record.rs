@@ -192,6 +192,9 @@ pub struct Migration {
     /// It arrived while its new owner was lost, and so possibly after a reboot of that node.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub may_outlive_loss: bool,
+    /// The target has not confirmed the migration yet. In a breaking ring, it may never learn of the decision.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_unconfirmed: bool,
 }
 
 /// What decides whether a running service moves by itself.

@@ -77,6 +77,8 @@ pub enum Feature {
     RecoveryPauses,
     /// All members leave together, and no service moves.
     ClusterStop,
+    /// A virtual machine leaves its node only after the target has confirmed that it expects it.
+    ExpectedGuests,
     /// A node that is missing when the cluster forms is not fenced if it confirms that it has left cleanly.
     CleanLeaves,
     /// Members share their doubts about fence methods, and do not rely on a method that was disproved.
@@ -186,7 +188,7 @@ impl Feature {
             | Self::ServiceFiles
             | Self::Deployments
             | Self::VolumeStore => 11,
-            Self::ClusterStop | Self::CleanLeaves => 12,
+            Self::ClusterStop | Self::CleanLeaves | Self::ExpectedGuests => 12,
             Self::DataIdentity | Self::MergedHalves | Self::RecoveryPauses | Self::WithoutFencing => 12,
         }
     }

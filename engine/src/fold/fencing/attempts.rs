@@ -144,6 +144,7 @@ impl ReplicatedState {
             other => Reason::OwnerDown { node: name.clone(), how: other.clone() },
         };
         self.last_fenced.insert(node, FenceConfirmation { at, how, boot: lost.boot, witnessed_gone, witnessed_reboot });
+        self.cancel_migrations_to(at, conf, node, folded);
         let is_known = |id: NodeId| self.members.contains_key(&id) || self.lost.contains_key(&id);
         let protocol = self.protocol();
         for service in &self.owned_by(node).cloned().collect::<Vec<_>>() {

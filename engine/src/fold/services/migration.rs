@@ -6,7 +6,8 @@
 //! when both have finished (`hand_over`).
 
 use model::conf::types::Conf;
-use model::ids::{NodeId, NodeName, ServiceName, Time};
+use model::feature::Feature;
+use model::ids::{Epoch, NodeId, NodeName, ServiceName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
 use model::sentence::Sentence;
@@ -38,7 +39,9 @@ impl ServiceRecord {
     pub(crate) fn migrate(&mut self, step: &mut Step<'_>, to: NodeId, reason: Reason) {
         self.remember_home(&reason);
         self.remember_target_move(step, to, &reason);
-        (self.migration.arriving, self.migration.may_outlive_loss) = (Some(to), false);
+        self.migration.arriving = Some(to);
+        self.migration.may_outlive_loss = false;
+        self.migration.is_unconfirmed = step.supports(Feature::ExpectedGuests);
         self.enter(ServiceState::Migrating, step.at, reason.clone());
         // A request to stop that arrived after the decision is carried out after the migration.
         if let Some(order) = &mut self.order
@@ -50,6 +53,28 @@ impl ServiceRecord {
         let service = step.service;
         let text = sentence!("Migrating {service} from {from} to {to}", service, from, to = step.name_of(to));
         step.fact(FactSeverity::Info, FactKind::ServiceMigrating, text, Some(reason));
+    }
+
+    /// The migration to this node is decided, and does not begin before the node confirms it.
+    pub(crate) fn waits_for_target(&self, node: NodeId) -> bool {
+        self.state == ServiceState::Migrating && self.migration.arriving == Some(node) && self.migration.is_unconfirmed
+    }
+
+    /// The target has left before the migration began.
+    fn cancel_migration(&mut self, step: &mut Step<'_>, from: NodeId, to: NodeId) {
+        self.migration.arriving = None;
+        self.migration.is_unconfirmed = false;
+        self.forget_home_on(from);
+        let reason = self.reason.clone();
+        self.enter(ServiceState::Started, step.at, reason);
+        let text = sentence!(
+            "Service {service} stays on {from}: {to} has left before the migration began",
+            service = step.service,
+            from = step.name_of(from),
+            to = step.name_of(to)
+        );
+        step.fact(FactSeverity::Warning, FactKind::ServiceStarted, text, None);
+        self.fail_migration_order(step, ResultCode::NodeDead, "the target node failed".into());
     }
 
     /// The virtual machine has left its node: the other node now owns the service.
@@ -123,6 +148,37 @@ impl ServiceRecord {
 }
 
 impl ReplicatedState {
+    pub(crate) fn fold_guest_expected(&mut self, from: NodeId, service: &ServiceName, epoch: Epoch) {
+        let is_awaited = |record: &ServiceRecord| record.epoch == epoch && record.waits_for_target(from);
+        if self.members.contains_key(&from)
+            && self.services.get(service).is_some_and(is_awaited)
+            && let Some(mut record) = self.services.get_mut(service)
+        {
+            record.migration.is_unconfirmed = false;
+        }
+    }
+
+    /// Ends the migrations that still wait for a node that is gone. A source that is gone, too, may have received the
+    /// confirmation, so its virtual machines may be on either node.
+    pub(crate) fn cancel_migrations_to(&mut self, at: Time, conf: &Conf, to: NodeId, folded: &mut FoldEffects) {
+        for service in self.services.on(to).clone() {
+            let waiting = self.services.get(&service).filter(|record| record.waits_for_target(to));
+            let source = waiting.and_then(|record| record.owner).filter(|owner| self.members.contains_key(owner));
+            if let Some(from) = source {
+                self.step(at, conf, &service, folded, |record, step| record.cancel_migration(step, from, to));
+            }
+        }
+    }
+
+    /// For a joining member of an older release, which confirms no migration.
+    pub(crate) fn forget_confirmations(&mut self) {
+        for service in self.services.select(|_, record| record.migration.is_unconfirmed) {
+            if let Some(mut record) = self.services.get_mut(&service) {
+                record.migration.is_unconfirmed = false;
+            }
+        }
+    }
+
     /// Declines an operator's request that can no longer be carried out.
     pub(crate) fn fold_decline(&mut self, at: Time, conf: &Conf, service: &ServiceName, folded: &mut FoldEffects) {
         // Another request may have replaced it before the decision was delivered.

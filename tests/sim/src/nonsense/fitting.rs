@@ -74,6 +74,11 @@ impl MessageAdapter<'_> {
                 let epoch = self.epoch(record.epoch);
                 one(from, Message::Addresses { incarnation: self.incarnation_of(from), service, epoch, report })
             }
+            Message::GuestExpected { .. } => {
+                let (service, record) = self.service_that(|record| record.migration.arriving.is_some());
+                let epoch = self.epoch(record.epoch);
+                one(record.migration.arriving.unwrap_or(from), Message::GuestExpected { service, epoch })
+            }
             Message::Yielded { at, generation, .. } => {
                 let (service, record) = self.service_that(|record| record.owner.is_some());
                 let from = record.owner.unwrap_or(from);
