@@ -11,7 +11,7 @@ use model::sentence;
 use model::status::{
     Alarm, AlarmKind, ClusterStatus, Command, ConfInForce, DatabaseReason, FenceProof, FenceVerdict, FencingStatus,
     FencingStep, Membership, NodeReadiness, NodeStatus, Phase, Quorum, ReadyState, Reason, RequestStatus,
-    ServiceStatus, WatchdogStatus, advice_without_fencing, fencing_advice,
+    ServiceStatus, WatchdogStatus,
 };
 
 use crate::engine::Engine;
@@ -230,13 +230,9 @@ impl Engine {
         });
         let member = if self.in_grace(id) && !lost.victim { Membership::Grace } else { Membership::Lost };
         let of_watchdog = self.watchdog(id).and_then(|watchdog| watchdog.advice(&name, step));
-        let advice = match self.conf().is_none_or(|conf| conf.needs_fencing()) {
-            true => of_watchdog.unwrap_or_else(|| fencing_advice(&name, member, step, lost.last.as_ref())).text(),
-            false => advice_without_fencing(&name, step, lost.last.as_ref()).text(),
-        };
         let since = lost.since.or(self.losses.get(&id).map(|loss| self.lost_since(loss.at))).unwrap_or_default();
         let waits = matches!(step, FencingStep::Waiting | FencingStep::Unwitnessed);
-        FencingStatus {
+        let mut status = FencingStatus {
             since,
             next_attempt_at: waits.then(|| self.fencing_due(id, lost, since)).flatten(),
             attempt: lost.attempt,
@@ -244,8 +240,15 @@ impl Engine {
             by: lost.running.map(|(by, _)| self.name_of(by)),
             method,
             last: lost.last.clone(),
-            advice,
-        }
+            has_no_method: self.conf().and_then(|conf| conf.node_by_id(id)).is_some_and(|it| it.methods.is_empty()),
+            advice: String::new(),
+        };
+        let advice = match self.conf().is_none_or(|conf| conf.needs_fencing()) {
+            true => of_watchdog.unwrap_or_else(|| status.advice_with_fencing(&name, member)),
+            false => status.advice_without_fencing(&name),
+        };
+        status.advice = advice.text();
+        status
     }
 
     /// The end of the policy's delay. It is computed as of the loss, so that the status does not change with the time.

@@ -772,6 +772,7 @@ async fn a_fencing_that_fails_says_why_and_what_to_do_and_nothing_looks_well() {
         let fencing = FencingStatus {
             since: crate::fake::now(),
             next_attempt_at: None,
+            has_no_method: false,
             attempt: 3,
             step: FencingStep::Waiting,
             by: Some("node2".into()),

@@ -234,6 +234,7 @@ fn full_status() -> ClusterStatus {
     node.fencing = Some(FencingStatus {
         since: at,
         next_attempt_at: Some(at),
+        has_no_method: true,
         attempt: 1,
         step: FencingStep::Waiting,
         by: Some(name("node1")),

@@ -248,6 +248,7 @@ pub(crate) fn with_victim(output: &str, advice: &str) -> ClusterStatus {
     status.nodes[2].fencing = Some(FencingStatus {
         since: Time(1_793_872_700_000),
         next_attempt_at: None,
+        has_no_method: false,
         attempt: 3,
         step: FencingStep::Running,
         by: Some(NodeName::from("node1")),

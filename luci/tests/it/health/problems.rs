@@ -132,6 +132,7 @@ async fn devices_are_left_alone_while_a_node_is_fenced() {
     let fencing = FencingStatus {
         since,
         next_attempt_at: None,
+        has_no_method: false,
         attempt: 1,
         step,
         by: None,

@@ -132,6 +132,7 @@ impl Situation {
             method: None,
             last: None,
             next_attempt_at: None,
+            has_no_method: false,
             advice: String::new(),
         };
         self.power("node1", false);
@@ -243,6 +244,7 @@ impl Situation {
             method: Some("power".into()),
             last: None,
             next_attempt_at: None,
+            has_no_method: false,
             advice: String::new(),
         };
         change(&mut fencing);

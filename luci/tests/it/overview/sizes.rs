@@ -65,6 +65,7 @@ pub(crate) fn lose(fake: &Fake, node: &str) {
     let fencing = FencingStatus {
         since: now(),
         next_attempt_at: Some(now().plus_ms(600_000)),
+        has_no_method: false,
         attempt: 3,
         step: FencingStep::Waiting,
         by: Some("node2".into()),

@@ -15,9 +15,7 @@ use model::ids::NodeName;
 use model::sentence;
 use model::sentence::Text;
 use model::status::failure_watch::Watch;
-use model::status::{
-    FenceConfirmationKind, FencingStatus, FencingStep, Membership, NodeStatus, advice_without_fencing, fencing_advice,
-};
+use model::status::{FenceConfirmationKind, FencingStatus, FencingStep, Membership, NodeStatus};
 
 use super::usage::GraphsPanel;
 use crate::components::badge::{self, Badge, Kind};
@@ -369,9 +367,9 @@ pub fn fencing_note(node: &NodeStatus) -> Text {
 /// What to do about the fencing of a node. The pages have a button for the command that the engine suggests.
 pub fn advice(node: &NodeStatus, fencing: &FencingStatus, snapshot: &Snapshot) -> Text {
     if snapshot.live().is_some_and(model::status::ClusterStatus::needs_no_fencing) {
-        return advice_without_fencing(&node.name, fencing.step, fencing.last.as_ref()).into();
+        return fencing.advice_without_fencing(&node.name).into();
     }
-    beside_button(fencing_advice(&node.name, node.member, fencing.step, fencing.last.as_ref()))
+    beside_button(fencing.advice_with_fencing(&node.name, node.member))
 }
 
 /// The last fencing of a node.

@@ -143,7 +143,7 @@ fn failed(node: &NodeStatus, fencing: &FencingStatus, records: &Records) -> Prob
     if let Some(next) = remaining_method(node, fencing) {
         return explained(silent()).next(next);
     }
-    let advice = fencing_advice(name, node.member, fencing.step, fencing.last.as_ref());
+    let advice = fencing.advice_with_fencing(name, node.member);
     let blocked = match (fencing.step, failure) {
         (FencingStep::NoMethod, _) => problem(sentence!("{name} stopped responding and has no fence method", name))
             .advice(advice)

@@ -6,7 +6,6 @@ use model::sentence;
 use model::sentence::Sentence;
 use model::status::{
     AddressReason, ClusterStatus, FencingStatus, FencingStep, Membership, NodeStatus, Reason, ServiceStatus,
-    advice_without_fencing,
 };
 
 use super::nodes::is_taken_from;
@@ -36,7 +35,7 @@ pub(super) fn lost_node(usual: Problem, node: &NodeStatus, fencing: &FencingStat
     }
     let summary = summary(node, &answering, status);
     let problem = Problem::of_node(ProblemKind::NodeFailed, name, summary).since(fencing.since);
-    let advice = advice_without_fencing(name, fencing.step, fencing.last.as_ref());
+    let advice = fencing.advice_without_fencing(name);
     if fencing.step != FencingStep::NoMethod {
         let remedies = usual.remedies.into_iter().filter(|it| matches!(it, Remedy::EditFenceDevice { .. }));
         let problem = Problem { cause: usual.cause, agent: usual.agent, ..problem.remedies(remedies) };

@@ -25,8 +25,37 @@ pub struct FencingStatus {
     /// When the delay before the next attempt ends, by the clock of the reporting member. Absent without a delay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_attempt_at: Option<Time>,
+    /// cluster.conf has no fence method for the node. `step` says so only after the wait for the node's return.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_no_method: bool,
     /// What the administrator can do, in one sentence.
     pub advice: String,
+}
+
+impl FencingStatus {
+    /// What the administrator can do while services wait for the fencing.
+    pub fn advice_with_fencing(&self, name: &NodeName, member: Membership) -> Sentence {
+        if self.has_no_method && self.step == FencingStep::Waiting {
+            return sentence!(
+                "The cluster waits for {name}, which has no fence method. If it will not return, make sure that it is \
+                    off and run: fence_ack_manual {name}",
+                name
+            );
+        }
+        fencing_advice(name, member, self.step, self.last.as_ref())
+    }
+
+    /// The same in a cluster in which no service needs fencing.
+    pub fn advice_without_fencing(&self, name: &NodeName) -> Sentence {
+        let is_blocked = matches!(self.step, FencingStep::NoMethod | FencingStep::NoQuorum | FencingStep::Unwitnessed);
+        if is_blocked || self.has_no_method {
+            sentence!("No service waits for fencing. Power on {name} or repair its network; it then rejoins.", name)
+        } else if self.last.as_ref().is_some_and(|last| !last.succeeded) {
+            sentence!("No service waits for fencing, but it has failed. Check the fence device and its login.")
+        } else {
+            sentence!("No action needed: {name} will be fenced, and no service waits for that.", name)
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -71,19 +100,6 @@ pub fn fencing_advice(name: &NodeName, member: Membership, step: FencingStep, la
             name
         ),
         _ => sentence!("No action needed yet: {name} will be fenced, then its services are recovered.", name),
-    }
-}
-
-/// Replaces `fencing_advice` in a cluster in which no service needs fencing.
-pub fn advice_without_fencing(name: &NodeName, step: FencingStep, last: Option<&FenceAttempt>) -> Sentence {
-    match step {
-        FencingStep::NoMethod | FencingStep::NoQuorum | FencingStep::Unwitnessed => {
-            sentence!("No service waits for fencing. Power on {name} or repair its network; it then rejoins.", name)
-        }
-        _ if last.is_some_and(|last| !last.succeeded) => {
-            sentence!("No service waits for fencing, but it has failed. Check the fence device and its login.")
-        }
-        _ => sentence!("No action needed: {name} will be fenced, and no service waits for that.", name),
     }
 }
 

@@ -66,6 +66,7 @@ fn with_hanging_fence(mut status: ClusterStatus) -> ClusterStatus {
         node.fencing = Some(FencingStatus {
             since: AT,
             next_attempt_at: None,
+            has_no_method: false,
             attempt: 1,
             step: FencingStep::Running,
             by: Some(NodeName(node_name(1))),

@@ -36,7 +36,8 @@ pub(super) const CLUSTER: Topic = Topic {
             .about("Each service stops where it runs. The cluster starts again when the nodes boot, in any order.")
             .examples(&["ccs -h node1 --poweroffall"]),
         long("noenable", "with --start: do not enable at boot").examples(&["ccs -h node1 --start --noenable"]),
-        long("nodisable", "with --stop or --stopall: do not disable at boot").examples(&["ccs -h node1 --stop --nodisable"]),
+        long("nodisable", "with --stop or --stopall: do not disable at boot")
+            .examples(&["ccs -h node1 --stop --nodisable"]),
         long("lsmanagers", "list each luci and ccs that is paired with the nodes"),
         long_value("revokemanager", "FINGERPRINT", NOTHING, "end the access of a lost luci or ccs")
             .about("Its connections close. A node that is off follows when it joins. It names the secrets to replace.")
