@@ -7,6 +7,7 @@ pub(crate) mod databases;
 pub(crate) mod dependency;
 pub(crate) mod features;
 pub(crate) mod fencing;
+mod join_delay;
 pub(crate) mod migration;
 pub mod placement;
 mod positions;

@@ -23,7 +23,7 @@ struct LayeredCrate {
 const ENGINE: LayeredCrate = LayeredCrate {
     name: "engine",
     layers: &[
-        &["types", "hash", "database"],
+        &["types", "hash", "addresses", "database"],
         &["state"],
         &["event", "message"],
         &["fold", "law"],
