@@ -55,8 +55,6 @@ pub enum TriggerMessage {
     Start,
     Stop,
     Migrate,
-    /// The target of a migration confirms it.
-    GuestExpected,
     Fence,
     Switch,
     Report,
@@ -136,7 +134,6 @@ fn moment_of(message: &Message) -> Option<(TriggerMessage, Option<NodeId>)> {
         },
         Message::Database { news, .. } if matches!(**news, DatabaseMessage::Copy(_)) => (TriggerMessage::Copy, None),
         Message::Database { .. } => (TriggerMessage::RosterSaved, None),
-        Message::GuestExpected { .. } => (TriggerMessage::GuestExpected, None),
         Message::Report(_) => (TriggerMessage::Report, None),
         Message::FenceReport(_) => (TriggerMessage::FenceReport, None),
         Message::Request { .. } => (TriggerMessage::Request, None),

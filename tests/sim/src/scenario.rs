@@ -547,7 +547,6 @@ fn parse_ambush(moment: &str, blow: &str, node: Option<NodeId>) -> Result<Trigge
         "switch" => TriggerMessage::Switch,
         "report" => TriggerMessage::Report,
         "migrate" => TriggerMessage::Migrate,
-        "guest-expected" => TriggerMessage::GuestExpected,
         "fence-report" => TriggerMessage::FenceReport,
         "request" => TriggerMessage::Request,
         "offer" => TriggerMessage::Offer,
