@@ -138,6 +138,7 @@ async fn an_address_that_another_machine_has_is_not_started() {
     let finished = stage.run(first.clone()).await;
     assert_eq!(finished.code, Some(1));
     assert!(finished.output.starts_with("another machine already uses the address 192.0.2.7"), "{finished:?}");
+    assert!(finished.is_address_taken);
     assert!(!stage.path("started").exists());
     stage.program("ping", "exit 1");
     assert_eq!(stage.run(first).await.code, Some(0));

@@ -207,8 +207,8 @@ impl AgentsState {
             && probe::is_taken(ping, address, abort.clone()).await
         {
             let advice = "use an unused address, or remove it from the other machine";
-            return spec
-                .refused(OCF_ERR_GENERIC, format!("another machine already uses the address {address}; {advice}"));
+            let output = format!("another machine already uses the address {address}; {advice}");
+            return RunResult { is_address_taken: true, ..spec.refused(OCF_ERR_GENERIC, output) };
         }
         if self.places.sets_addresses {
             let begun = Instant::now();
@@ -587,6 +587,7 @@ fn finished(spec: &RunSpec, ended: ProcessResult, secrets: &[String]) -> RunResu
         output,
         duration_ms: millis(duration),
         timed_out,
+        is_address_taken: false,
     }
 }
 

@@ -76,6 +76,7 @@ fn unmapped(id: RunId, run: &Run, error: &MappingError) -> RunResult {
         output: error.to_string(),
         duration_ms: 0,
         timed_out: false,
+        is_address_taken: false,
     }
 }
 

@@ -110,6 +110,7 @@ impl RunSpec {
             output,
             duration_ms: 0,
             timed_out: false,
+            is_address_taken: false,
         }
     }
 }
@@ -127,6 +128,8 @@ pub struct RunResult {
     pub output: String,
     pub duration_ms: u64,
     pub timed_out: bool,
+    /// The start was not attempted, because another machine answers for its address.
+    pub is_address_taken: bool,
 }
 
 /// The base environment of every program. Nothing else is inherited from the daemon.

@@ -98,7 +98,9 @@ impl Driver {
 
     pub(super) fn take_run(&mut self, finished: RunResult) {
         let (runs, now) = (&mut self.evidence.ledger.failed_runs, self.clock.now());
-        if finished.operation == engine::Operation::Start && (finished.code.is_some() || finished.timed_out) {
+        // A taken address says nothing about this node. After a split, its holder can be the other node.
+        let was_attempted = (finished.code.is_some() || finished.timed_out) && !finished.is_address_taken;
+        if finished.operation == engine::Operation::Start && was_attempted {
             runs.note_start(&finished.service, &finished.resource, finished.code != Some(OCF_SUCCESS), now);
         }
         if finished.operation == engine::Operation::Monitor && matches!(finished.code, Some(1..=run::OCF_NOT_RUNNING)) {
