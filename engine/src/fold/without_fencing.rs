@@ -11,7 +11,7 @@ use crate::fold::step::{FoldEffects, Step};
 use crate::message::Hello;
 use crate::state::record::{PlacementRound, ServiceRecord};
 use crate::state::replicated::ReplicatedState;
-use crate::state::without_fencing::{AddressRecord, AddressReport, OutsideHolder, ReplacedOwner};
+use crate::state::without_fencing::{AddressRecord, AddressReport, ReplacedOwner};
 
 impl ReplicatedState {
     /// A report of an earlier epoch may describe a time in which the service was moving.
@@ -113,7 +113,7 @@ impl ServiceRecord {
     /// The service is recovered although its owner is not fenced. The verdicts stay, so that it starts at once.
     pub(super) fn replace_lost_owner(&mut self, step: &mut Step<'_>, on: NodeId, reason: Reason) {
         let verdicts = self.addresses.verdicts.clone();
-        let hangs = verdicts.get(&on).is_some_and(|verdict| verdict.holder == OutsideHolder::Hangs);
+        let hangs = self.addresses.hung_holder(on).is_some();
         self.addresses.taken_from = self.owner.map(|node| ReplacedOwner { node, hangs });
         self.lose_owner(step, |_| false, reason);
         if self.state == ServiceState::Recovering {
@@ -122,7 +122,10 @@ impl ServiceRecord {
     }
 
     /// The service is about to start on this node.
-    pub(super) fn count_generation(&mut self, step: &Step<'_>, on: NodeId) {
+    pub(super) fn note_next_holder(&mut self, step: &Step<'_>, on: NodeId) {
+        if let Some(node) = self.addresses.hung_holder(on) {
+            self.addresses.taken_from = Some(ReplacedOwner { node, hangs: true });
+        }
         let has_yielded = self.addresses.yielded_to.take().is_some();
         if step.conf.skips_fencing(step.service) && (has_yielded || self.last_owner != Some(on)) {
             self.addresses.generation = self.addresses.generation.saturating_add(1);

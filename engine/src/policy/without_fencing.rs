@@ -12,7 +12,7 @@ use crate::policy::next::{NextStep, Wait};
 use crate::policy::obstacles::obstacle;
 use crate::policy::services::ServiceView;
 use crate::state::placement::{Load, Rank};
-use crate::state::without_fencing::{AddressObstacle, OutsideHolder};
+use crate::state::without_fencing::AddressObstacle;
 
 impl ServiceView<'_> {
     /// The lost owner keeps the service until a member could start it. It then stays there if the owner returns.
@@ -21,7 +21,7 @@ impl ServiceView<'_> {
             Ok(on) => on,
             Err(wait) => return NextStep::Wait(wait),
         };
-        let hangs = self.record.addresses.verdicts.get(&on).is_some_and(|it| it.holder == OutsideHolder::Hangs);
+        let hangs = self.record.addresses.hung_holder(on).is_some();
         let why = if hangs { AddressReason::OwnerHangs } else { AddressReason::OwnerSilent };
         let decision = Decision::TakeOver { service: self.name.clone(), epoch: self.record.epoch, on };
         NextStep::Do(decision, AddressObstacle { node: owner, why }.reason(self.conf))

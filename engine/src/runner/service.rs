@@ -98,7 +98,9 @@ impl LocalService {
         reports: &mut Vec<LocalReport>,
     ) {
         let was_stopping = matches!(self.work, ServiceActivity::Stopping { .. });
-        self.local.is_untried = ask.record.is_some_and(ServiceRecord::is_untried);
+        // A first start is refused if its address answers, as that of a holder that hangs does.
+        let replaces_hung_holder = |record: &ServiceRecord| record.addresses.taken_from.is_some_and(|it| it.hangs);
+        self.local.is_untried = ask.record.is_some_and(|record| record.is_untried() && !replaces_hung_holder(record));
         self.take_assignment(now, ask, agents, reports);
         self.advance(now, ask.quorum, agents, reports);
         if was_stopping && !matches!(self.work, ServiceActivity::Stopping { .. }) {

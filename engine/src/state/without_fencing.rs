@@ -53,8 +53,8 @@ pub struct ProbeVerdict {
 pub enum OutsideHolder {
     /// No such node answers for all addresses.
     Silent,
-    /// The kernel of the lost owner answers, but neither its daemon nor its server does.
-    Hangs,
+    /// The kernel of this node answers, but neither its daemon nor its server does.
+    Hangs(NodeId),
     Answers(NodeId),
 }
 
@@ -88,6 +88,14 @@ impl AddressRecord {
 
     pub(crate) fn has_carrier(&self, node: NodeId) -> bool {
         self.carriers.get(&node) == Some(&true)
+    }
+
+    /// The node that hangs with the addresses, according to this member.
+    pub(crate) fn hung_holder(&self, member: NodeId) -> Option<NodeId> {
+        match self.verdicts.get(&member)?.holder {
+            OutsideHolder::Hangs(node) => Some(node),
+            OutsideHolder::Silent | OutsideHolder::Answers(_) => None,
+        }
     }
 
     /// Whether the report of a member would change nothing.
@@ -139,11 +147,13 @@ impl ReplicatedState {
         }
         // An owner that is cut off may be the only server, so it can restart the service.
         let is_restart = record.owner.is_none() && record.last_owner == Some(on) && addresses.yielded_to.is_none();
+        // A new state does not know the last owner. It may be this node, and then there is no other server.
+        let was_elsewhere = record.owner.is_some() || record.last_owner.is_some() || addresses.yielded_to.is_some();
         let why = if is_restart {
             return None;
         } else if addresses.lacks_carrier(on) {
             AddressReason::NoCarrier
-        } else if !verdict.reaches_targets {
+        } else if !verdict.reaches_targets && was_elsewhere {
             AddressReason::NoTargets
         } else if addresses.links.get(&on).is_some_and(|link| link.hears_owner == Some(false)) {
             AddressReason::OwnerNotHeard

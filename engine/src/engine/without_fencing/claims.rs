@@ -98,7 +98,7 @@ impl Engine {
         let own = self.own_claim(watch);
         match self.runner.holding(&watch.name) {
             Holding::No => {}
-            Holding::Remains if claim.has_yielded => {}
+            Holding::Remains if claim.has_yielded || claim.is_indirect => {}
             Holding::Remains => watch.run(AddressTask::Remove, out),
             // The link of the addresses may be split, and nothing shows on which side the clients are. Both serve.
             Holding::Yes if claim.is_indirect && own.connection() >= claim.connection() => {}

@@ -210,8 +210,10 @@ impl Engine {
             .replicated()
             .and_then(|state| state.lost.get(&node))
             .is_some_and(|lost| lost.restarting && !lost.victim);
-        if record.owner == Some(node) && claim.is_none() && !is_restarting && unserved_ms >= HANG_MS {
-            OutsideHolder::Hangs
+        // A state that was formed without the holder has no owner.
+        let is_holder = record.owner.is_none_or(|owner| owner == node);
+        if is_holder && claim.is_none() && !is_restarting && unserved_ms >= HANG_MS {
+            OutsideHolder::Hangs(node)
         } else {
             OutsideHolder::Answers(node)
         }

@@ -125,7 +125,7 @@ impl ServiceRecord {
         if let Some(order) = self.order.as_mut().filter(|order| !order.wants_down()) {
             order.begun |= step.supports(Feature::RequestGoals);
         }
-        self.count_generation(step, on);
+        self.note_next_holder(step, on);
         self.owner = Some(on);
         self.copies.nodes.remove(&on);
         self.forget_home_on(on);

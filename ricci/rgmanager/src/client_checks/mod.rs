@@ -181,8 +181,8 @@ impl ClientChecks {
         Some(std::time::Duration::from_millis(now.since_ms(last_answer)))
     }
 
-    /// What this node's checks get from a service whose owner is lost. Only a check that has passed before, and that
-    /// may cause a recovery, can show that the owner hangs.
+    /// What this node's checks get from a service whose owner is lost. Only a check that may cause a recovery can show
+    /// that the owner hangs. If it has never passed, it must have failed for as long as a recovery needs.
     pub(super) fn response(&self, service: &ServiceName) -> ClientResponse {
         let mut response = ClientResponse::Served;
         for entry in self.entries.get(service).into_iter().flatten().filter(|entry| entry.check.recovers) {
@@ -191,7 +191,7 @@ impl ClientChecks {
             };
             let gap = report.gap.filter(|gap| gap.first_answer.is_none());
             match (gap, &report.fault) {
-                (Some(gap), _) if gap.last_answer.is_none() => {}
+                (Some(gap), _) if gap.last_answer.is_none() && !(report.owner.is_some() && report.is_overdue) => {}
                 (Some(gap), Some(fault)) if tracker::counts(&entry.check, fault.kind) => {
                     return ClientResponse::Failing { since: gap.first_failure };
                 }
@@ -225,7 +225,10 @@ impl ClientChecks {
         let mut events = Vec::new();
         for service in services.iter_mut() {
             let Some(entries) = self.entries.get_mut(&service.name) else { continue };
-            let phase = phase(service);
+            // A state that was formed without the holder of the addresses has no owner. Each member checks that node.
+            let outside_holder = service.cut_off_owner().filter(|_| service.owner.is_none()).cloned();
+            let has_outside_holder = outside_holder.is_some();
+            let phase = outside_holder.map_or_else(|| phase(service), |owner| Phase::Started { owner, at: None });
             let observer = observer(conf, service, &members);
             let recent = self.recoveries.get(&service.name).into_iter().flatten();
             let is_incomplete = service.resources.iter().any(|resource| resource.state != ResourceState::Started);
@@ -235,7 +238,7 @@ impl ClientChecks {
                 is_suspended: service.frozen || *locked || service.partial || is_incomplete,
                 is_at_limit: recent.filter(|it| at.since_ms(**it) < RECOVERIES_WINDOW_MS).count() >= RECOVERIES_MAX,
             };
-            let role = match (service.owner.as_ref() == Some(local), observer == Some(local)) {
+            let role = match (service.owner.as_ref() == Some(local), observer == Some(local) || has_outside_holder) {
                 (true, _) => Role::Owner,
                 (false, true) => Role::Observer,
                 (false, false) => Role::Former,
@@ -259,7 +262,7 @@ impl ClientChecks {
                     check: Arc::clone(&entry.check),
                     role,
                     phase: phase.clone(),
-                    is_suspended: situation.is_suspended,
+                    is_suspended: situation.is_suspended && !has_outside_holder,
                     peer_failing: peer.and_then(|(_, report)| report.failing_since),
                 };
                 if let Some(duties) = entry.assign(duty) {
