@@ -239,9 +239,13 @@ impl AgentsState {
         }
         // The record does not exist if the run never reached its first step.
         let _ = std::fs::remove_file(self.record(spec.id));
-        let finished = file_system_check::with_locks(&spec, with_link(&spec, finished(&spec, ended, &secrets)));
+        let mut finished = file_system_check::with_locks(&spec, with_link(&spec, finished(&spec, ended, &secrets)));
         if spec.operation == Operation::MigrateTo && finished.code == Some(OCF_ERR_GENERIC) {
             return self.find_guest(spec, finished, abort).await;
+        }
+        let is_failed_stop = spec.operation == Operation::Stop && finished.code == Some(OCF_ERR_GENERIC);
+        if is_failed_stop && self.places.sets_addresses && address::is_gone(&spec) {
+            finished.code = Some(OCF_SUCCESS);
         }
         if finished.code != Some(OCF_SUCCESS) {
             return with_earlier(finished, &earlier, &self.living(&spec));

@@ -177,6 +177,38 @@ fn hanging_owner_is_replaced_by_its_client_check_and_yields_when_it_resumes() {
 }
 
 #[test]
+fn hanging_holder_is_replaced_again_after_a_restart_of_rgmanager() {
+    let site =
+        Site::prepare_with(SERVICE_ADDRESS, |rm| rm.replace("</service>", "<clientcheck type=\"http\"/></service>"));
+    let lab = &site.cluster.lab;
+    let _evidence = lab.evidence_on_panic();
+    let (owner, standby) = site.start("Yes");
+    shows(&site.cluster, standby, "clustat --ready", "its client checks pass");
+    lab.freeze(owner).unwrap();
+    site.cluster.wait_owner(standby, "web", standby, SOON).unwrap();
+
+    sh(&site.cluster, standby, "systemctl restart rgmanager");
+    site.cluster.wait_owner(standby, "web", standby, SOON).unwrap();
+    lab.sh_ok(Endpoint::Client, "ip neighbour flush all").unwrap();
+    site.serves(standby);
+    shows(&site.cluster, standby, "clustat --problems", "hangs, but still answers for the floating IP");
+}
+
+/// rgmanager can remove the address for another holder between the agent's check and its removal.
+#[test]
+fn stop_succeeds_if_its_address_vanishes_under_the_agent() {
+    let site = Site::prepare(SERVICE_ADDRESS);
+    let _evidence = site.cluster.lab.evidence_on_panic();
+    let (owner, _) = site.start("Yes");
+    let twice = r#"#!/bin/sh\ncase \"\$*\" in *'addr del'*) /bin/ip \"\$@\"; touch /run/removed;; esac\nexec /bin/ip \"\$@\"\n"#;
+    sh(&site.cluster, owner, &format!("printf \"{twice}\" >/usr/local/sbin/ip; chmod 755 /usr/local/sbin/ip"));
+    sh(&site.cluster, owner, "clusvcadm -d web && test -e /run/removed");
+    assert!(site.cluster.lab.holders(site.address).is_empty());
+    sh(&site.cluster, owner, &format!("clusvcadm -e web -m {}", host_name(owner)));
+    site.serves(owner);
+}
+
+#[test]
 fn rebooting_switch_does_not_stop_the_server() {
     let site = Site::prepare(SERVICE_ADDRESS);
     let lab = &site.cluster.lab;

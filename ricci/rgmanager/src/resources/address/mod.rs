@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use self::late_connections::PacketCapture;
-pub(crate) use self::remove::{remove_at_once, remove_leftover};
+pub(crate) use self::remove::{is_gone, remove_at_once, remove_leftover};
 use super::paths::AGENT_STATE;
 use super::run::{RunSpec, Runner, essentials};
 use crate::machine::netlink;

@@ -29,6 +29,13 @@ pub(crate) fn remove_leftover(spec: &RunSpec) -> io::Result<()> {
     })
 }
 
+/// Whether the address of a failed stop is gone nevertheless. The agent fails if `remove_at_once` or a network manager
+/// removes the address between its check and its own removal.
+pub(crate) fn is_gone(spec: &RunSpec) -> bool {
+    let address = probe::address_of(spec).filter(|_| parameter(spec, "network_namespace").is_none());
+    address.is_some_and(|address| netlink::addresses().is_ok_and(|all| all.iter().all(|own| own.address != address)))
+}
+
 fn remove(spec: &RunSpec, address: IpAddr) -> io::Result<()> {
     let all = netlink::addresses()?;
     for own in all.iter().filter(|own| own.address == address && has_prefix(spec, own.prefix)) {
