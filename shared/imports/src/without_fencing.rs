@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use model::conf::edit::apply_all;
 use model::conf::services::without_fencing::REQUIRE_FENCING;
-use model::conf::types::Conf;
+use model::conf::types::{Conf, Service};
 use model::conf::{Edit, new_document, view};
 use model::ids::{NodeName, ServiceName};
 use model::sentence;
@@ -36,9 +36,10 @@ fn skip_fencing(conf: &mut Conf, is_wanted: impl Fn(&ServiceName) -> bool) -> BT
     let mut refused = BTreeMap::new();
     // A service that needs fencing takes those with it that are tied to it. Each round removes at least one.
     loop {
-        let reasons = conf
-            .services_without_fencing()
-            .filter_map(|service| Some((service.name.clone(), conf.why_fencing_is_required(service)?)));
+        let reasons = conf.services_without_fencing().filter_map(|service| {
+            let why = conf.why_fencing_is_required(service).or_else(|| follows_fenced_service(conf, service))?;
+            Some((service.name.clone(), why))
+        });
         let reasons = Vec::from_iter(reasons);
         if reasons.is_empty() {
             return refused;
@@ -48,6 +49,14 @@ fn skip_fencing(conf: &mut Conf, is_wanted: impl Fn(&ServiceName) -> bool) -> BT
             service.skips_fencing &= !refused.contains_key(&service.name);
         }
     }
+}
+
+/// An optional order is how some sites tie a server to its disk. cluster.conf allows that, but the import must not
+/// call it free of shared data.
+fn follows_fenced_service(conf: &Conf, service: &Service) -> Option<Sentence> {
+    let mut earlier = service.rules.after.iter().filter_map(|name| conf.service(name));
+    let other = earlier.find(|other| !other.copies && !other.skips_fencing)?;
+    Some(sentence!("it is tied to {other}, which needs fencing", other = other.name))
 }
 
 /// Whether the answer `without-fencing=yes` would let the cluster do without fence methods.

@@ -141,7 +141,9 @@ fn outcome(Property { section, name, value, .. }: &Property) -> (Outcome, &'stat
         | ("crm_config", "default-resource-stickiness" | "is-managed-default" | "default-action-timeout") => INHERITED,
         ("crm_config", name) => match name {
             "cluster-name" | "symmetric-cluster" | "fencing-action" | "stop-all-resources" => SAME,
-            "fencing-enabled" if is_on == Some(false) => (Outcome::Changed, "services fail over only after fencing"),
+            "fencing-enabled" if is_on == Some(false) => {
+                (Outcome::Changed, "services that need fencing fail over only after it")
+            }
             "fencing-watchdog-timeout" if matches!(value.as_str(), "0" | "0s") => SAME,
             "fencing-watchdog-timeout" => (Outcome::Changed, "rgmanager feeds the watchdog; disable sbd"),
             "no-quorum-policy" if value != "stop" => (Outcome::Changed, "a node without quorum stops its services"),

@@ -140,3 +140,9 @@ fn service_that_is_tied_to_a_disk_through_another_is_not_offered() {
     let import = from_pacemaker(&(order("data", "mail") + &order("mail", "web")), &[ALL]);
     assert!(offered(&import).is_empty() && without_fencing(&import).is_empty(), "{}", conf(&import));
 }
+
+#[test]
+fn service_that_starts_after_a_disk_is_not_offered() {
+    let import = from_pacemaker("<rsc_order id='o' first='data' then='mail' kind='Optional'/>", &[ALL]);
+    assert_eq!(without_fencing(&import), ["web"], "{}", conf(&import));
+}
