@@ -1,6 +1,8 @@
 //! Whether the services survive a failure: the failures that the engine tries, and the weak points that it finds. Used
 //! by `clustat --survival`, the API and the console.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +54,12 @@ impl Survival {
         let is_down = |state| matches!(state, ServiceState::Stopped | ServiceState::Failed | ServiceState::Recoverable);
         self.some_are_down = status.services.iter().any(|it| is_down(it.state) && it.cut_off_owner().is_none());
         let Some(cluster) = status.evidence.as_ref().filter(|_| self.refused.is_none()) else { return };
-        self.unless = status.services.iter().flat_map(|service| status.doubts(service)).next().map(Text::from);
+        let doubts = Vec::from_iter(status.services.iter().flat_map(|service| status.doubts(service)));
+        let count = BTreeSet::from_iter(doubts.iter().map(Sentence::text)).len().saturating_sub(1);
+        self.unless = doubts.into_iter().next().map(|problem| match count {
+            0 => problem.into(),
+            _ => sentence!("{problem} (and {count} more)", problem, count).into(),
+        });
         for service in &status.services {
             let (Some(node), Some(evidence)) = (&service.owner, &service.evidence) else { continue };
             let silent_method = cluster.fails_to_fence(node).filter(|_| !evidence.skips_fencing);
@@ -109,7 +116,7 @@ impl Survival {
     pub fn beyond(&self, other: &Self) -> Vec<WeakPoint> {
         let reduced = self.weak_points.iter().map(|point| {
             let same = other.weak_points.iter().filter(|known| known.failure == point.failure);
-            let known: std::collections::BTreeSet<&ServiceName> = same.flat_map(|known| &known.services).collect();
+            let known: BTreeSet<&ServiceName> = same.flat_map(|known| &known.services).collect();
             let services = point.services.iter().filter(|service| !known.contains(service)).cloned().collect();
             WeakPoint { services, failure: point.failure.clone(), cause: point.cause.clone() }
         });

@@ -380,7 +380,8 @@ fn step_text(fencing: &FencingStatus) -> String {
     let method = fencing.method.as_deref().map(|name| format!(", method '{name}'")).unwrap_or_default();
     let by = fencing.by.as_ref().map(|name| format!(" on {name}")).unwrap_or_default();
     let attempt = fencing.attempt;
-    match fencing.step {
+    let has_no_attempt = fencing.has_no_method && matches!(fencing.step, FencingStep::Waiting | FencingStep::NoQuorum);
+    match if has_no_attempt { FencingStep::NoMethod } else { fencing.step } {
         FencingStep::Waiting => format!("attempt {attempt}{method} is scheduled{by}"),
         FencingStep::Running => format!("attempt {attempt}{method} is running{by}"),
         FencingStep::Unwitnessed => {

@@ -7,7 +7,8 @@ use model::rhel6_text::shell_word;
 use model::sentence;
 use model::sentence::{Sentence, Text};
 use model::status::{
-    CheckCode, CheckResult, CheckState, ClusterStatus, Failure, Fault, FenceEvidence, NodeTrial, ServiceStatus,
+    CheckCode, CheckResult, CheckState, ClusterStatus, Failure, Fault, FenceEvidence, NodeReadiness, NodeTrial,
+    ServiceStatus,
 };
 
 use super::questions::{LastRun, ReadinessAnswer, ReadinessStatus};
@@ -21,6 +22,10 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Readi
     // It runs while a node is lost, and nothing is predicted meanwhile.
     let is_only_member = |owner: &NodeName| status.nodes.iter().all(|it| it.name == *owner || !it.online);
     if evidence.skips_fencing && service.owner.as_ref().is_some_and(is_only_member) {
+        return ReadinessStatus::No.because(sentence!("No other node is available."), None);
+    }
+    let is_online = |copy: &&NodeReadiness| status.node(&copy.node).is_some_and(|node| node.online);
+    if service.copies && service.ready.iter().filter(is_online).count() == 1 {
         return ReadinessStatus::No.because(sentence!("No other node is available."), None);
     }
     if !evidence.is_predicted {

@@ -10,6 +10,7 @@ use model::status::{
 
 use super::nodes::is_taken_from;
 use super::problem::{Problem, ProblemKind, Remedy, list};
+use super::services::is_down;
 
 /// What the cluster does not promise, if it has such a service.
 pub fn caveat(status: &ClusterStatus) -> Option<Sentence> {
@@ -36,7 +37,11 @@ pub(super) fn lost_node(usual: Problem, node: &NodeStatus, fencing: &FencingStat
     let summary = summary(node, &answering, status);
     let problem = Problem::of_node(ProblemKind::NodeFailed, name, summary).since(fencing.since);
     let advice = fencing.advice_without_fencing(name);
-    if fencing.step != FencingStep::NoMethod {
+    let own = || status.services.iter().filter(|it| it.owner.as_ref().or(it.last_owner.as_ref()) == Some(name));
+    if let Some((why, remedy)) = own().filter(|it| is_down(it)).find_map(|it| held_by_operator(it, status)) {
+        return problem.cause(sentence!("Recovery is blocked: {reason}.", reason = why)).advice(remedy);
+    }
+    if !fencing_is_impossible(node) {
         let remedies = usual.remedies.into_iter().filter(|it| matches!(it, Remedy::EditFenceDevice { .. }));
         let problem = Problem { cause: usual.cause, agent: usual.agent, ..problem.remedies(remedies) };
         return if usual.advice.is_some() { problem.advice(advice) } else { problem.next(advice) };
@@ -49,13 +54,30 @@ pub(super) fn lost_node(usual: Problem, node: &NodeStatus, fencing: &FencingStat
             .next(sentence!("Its services stay there, and move as soon as {name} stops answering.", name))
             .advice(sentence!("Repair the network between the nodes. If {name} hangs, power it off.", name));
     }
-    let mut own = status.services.iter().filter(|service| service.last_owner.as_ref() == Some(name));
-    match own.find_map(unknown_owner) {
+    match own().find_map(unknown_owner) {
         Some((why, remedy)) => problem
             .cause(sentence!("Recovery is blocked: {reason}.", reason = why))
             .advice(sentence!("{remedy} If {name} is off, run: fence_ack_manual {name}", remedy, name))
             .remedies([Remedy::ConfirmOff { node: name.clone() }]),
         None => problem.advice(advice),
+    }
+}
+
+/// What an operator has set that keeps the service from failing over, and how to end it.
+fn held_by_operator(service: &ServiceStatus, status: &ClusterStatus) -> Option<(Sentence, Sentence)> {
+    let reason = service.waits_for.as_ref()?;
+    match reason {
+        Reason::Frozen => Some((
+            reason.sentence(),
+            sentence!("To let {name} fail over, run: clusvcadm -U {name}", name = service.name.bare()),
+        )),
+        Reason::Locked => Some((reason.sentence(), sentence!("To let the services fail over, run: clusvcadm -u"))),
+        Reason::NoNodeAllowed => {
+            let name = &status.nodes.iter().find(|node| node.online && node.standby)?.name;
+            let remedy = sentence!("To let {name} take over, run: clusvcadm --unstandby {name}", name);
+            Some((sentence!("{name} is in standby", name), remedy))
+        }
+        _ => None,
     }
 }
 
@@ -87,14 +109,17 @@ fn summary(node: &NodeStatus, answering: &[&ServiceStatus], status: &ClusterStat
 }
 
 fn fencing_is_impossible(node: &NodeStatus) -> bool {
-    node.fencing.as_ref().is_some_and(|fencing| fencing.step == FencingStep::NoMethod)
+    node.fencing.as_ref().is_some_and(|fencing| {
+        fencing.step == FencingStep::NoMethod || (fencing.has_no_method && fencing.step == FencingStep::Waiting)
+    })
 }
 
 /// Adapts the usual problem of quorum for one of two nodes that has booted without the other.
 pub(super) fn no_quorum(usual: Problem, status: &ClusterStatus) -> Problem {
     let wait_ms = status.evidence.as_ref().and_then(|evidence| evidence.start_alone_ms);
     let local = status.nodes.iter().find(|node| node.local);
-    let (Some(wait_ms), Some(NodeStatus { name, .. }), [other]) = (wait_ms, local, usual.nodes.as_slice()) else {
+    let (Some(wait_ms), Some(NodeStatus { name, standby, .. }), [other]) = (wait_ms, local, usual.nodes.as_slice())
+    else {
         return usual;
     };
     if !status.has_started_alone() {
@@ -106,12 +131,23 @@ pub(super) fn no_quorum(usual: Problem, status: &ClusterStatus) -> Problem {
         ));
     }
     let summary = sentence!("{name} has started alone, without {other}", name, other);
-    let problem = Problem::new(ProblemKind::NoQuorum, "", summary)
-        .next(sentence!(
-            "Until {other} joins, only services that need no fencing run, and requests and changes are refused.",
-            other
+    let problem = Problem::new(ProblemKind::NoQuorum, "", summary).next(sentence!(
+        "Until {other} joins, only services that need no fencing run, and requests and changes are refused.",
+        other
+    ));
+    let problem = if status.services.iter().any(|service| service.cut_off_owner().is_some()) {
+        problem
+            .cause(sentence!("{^text}.", text = AddressReason::StillAnswers.sentence(other)))
+            .advice(sentence!("Repair the network between the nodes. If {name} hangs, power it off.", name = other))
+    } else if *standby {
+        problem.cause(sentence!("{^text}.", text = sentence!("{name} is in standby", name))).advice(sentence!(
+            "Power on {other}. If it will not return, run: cman_tool expected -e 1; clusvcadm --unstandby {name}",
+            other,
+            name
         ))
-        .advice(sentence!("Power on {name} and start its cluster software.", name = other));
+    } else {
+        problem.advice(sentence!("Power on {name} and start its cluster software.", name = other))
+    };
     Problem { nodes: usual.nodes, remedies: usual.remedies, ..problem }
 }
 
@@ -224,6 +260,24 @@ mod tests {
         let (_, health) = judge(lost(&reason("node2", "no-carrier")));
         assert_eq!(summaries(&health), [(Severity::Error, "web may be down: node1 stopped responding")]);
         assert!(health.problems[0].advice.as_ref().unwrap().starts_with("Check the cable"));
+    }
+
+    #[test]
+    fn freeze_and_standby_that_block_the_failover_are_named() {
+        let advice = |status: Value| judge(status).1.problems[0].advice.as_ref().unwrap().to_string();
+        assert!(advice(lost(&json!({ "code": "frozen" }))).ends_with("clusvcadm -U web"));
+        let mut status = lost(&json!({ "code": "no-node-allowed" }));
+        status["nodes"][1]["standby"] = true.into();
+        assert!(advice(status).ends_with("clusvcadm --unstandby node2"));
+    }
+
+    #[test]
+    fn last_copy_does_not_survive() {
+        let mut status = taken_over();
+        let ready = json!([{ "node": "node2", "state": "ready" }]);
+        set(&mut status["services"][0], &json!({ "owner": null, "copies": true, "ready": ready }));
+        let (status, health) = judge(status);
+        assert_eq!(health.readiness(&status)[0].survives.verdict, ReadinessStatus::No);
     }
 
     #[test]
