@@ -225,10 +225,8 @@ impl ClientChecks {
         let mut events = Vec::new();
         for service in services.iter_mut() {
             let Some(entries) = self.entries.get_mut(&service.name) else { continue };
-            // A state that was formed without the holder of the addresses has no owner. Each member checks that node.
-            let outside_holder = service.cut_off_owner().filter(|_| service.owner.is_none()).cloned();
-            let has_outside_holder = outside_holder.is_some();
-            let phase = outside_holder.map_or_else(|| phase(service), |owner| Phase::Started { owner, at: None });
+            let phase = phase(service);
+            let has_outside_holder = outside_holder(service).is_some();
             let observer = observer(conf, service, &members);
             let recent = self.recoveries.get(&service.name).into_iter().flatten();
             let is_incomplete = service.resources.iter().any(|resource| resource.state != ResourceState::Started);
@@ -324,7 +322,15 @@ impl Entry {
     }
 }
 
+/// The node that answers for the addresses, if this side has never seen it own the service. Each member checks it.
+fn outside_holder(service: &ServiceStatus) -> Option<&NodeName> {
+    service.cut_off_owner().filter(|_| service.state != ServiceState::Recoverable)
+}
+
 fn phase(service: &ServiceStatus) -> Phase {
+    if let Some(holder) = outside_holder(service) {
+        return Phase::Started { owner: holder.clone(), at: None };
+    }
     match (service.state, &service.owner) {
         (ServiceState::Started | ServiceState::Checking, Some(owner)) => {
             Phase::Started { owner: owner.clone(), at: service.last_transition }

@@ -220,3 +220,16 @@ fn gap_of_a_move_is_measured_to_a_tenth_of_a_second() {
     assert!((6_000..=6_100).contains(&first_failure.0), "{first_failure:?}");
     assert!((9_000..=9_100).contains(&first_answer.unwrap().0), "{first_answer:?}");
 }
+
+/// A change of the phase restarts the check, and a hang is then noticed without waiting for a request's timeout.
+#[test]
+fn lost_owner_is_a_change_and_an_unknown_holder_is_checked_like_an_owner() {
+    let phase_in = |state: &str| {
+        let waits_for = serde_json::json!({ "code": "without-fencing", "node": "node1", "why": "still-answers" });
+        let web = serde_json::json!({ "name": "service:web", "state": state, "frozen": false, "partial": false,
+            "restarts": 0, "reason": { "code": "autostart" }, "resources": [], "waits_for": waits_for });
+        phase(&serde_json::from_value(web).unwrap())
+    };
+    assert_eq!(phase_in("recoverable"), Phase::Changing);
+    assert_eq!(phase_in("stopped"), Phase::Started { owner: "node1".into(), at: None });
+}
