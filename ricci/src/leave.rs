@@ -10,7 +10,7 @@ use rgmanager::resources::systemd::drop_ins;
 
 use super::app::App;
 use super::host::{Daemon, Host};
-use super::legacy;
+use super::{legacy, rebuild};
 use crate::auth::pins;
 use crate::cluster::conf::refuse_while_running;
 use crate::cluster::{corosync_key, tasks, witness};
@@ -43,6 +43,7 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
         corosync_key::path(app),
         app.options.state_dir.join("take-over"),
         app.options.state_dir.join(pins::REVOKED),
+        rebuild::path(app),
         new_key,
         draft,
         app.secrets.folder().to_owned(),

@@ -23,6 +23,7 @@ mod leave;
 mod legacy;
 mod managers;
 pub mod options;
+mod rebuild;
 mod servers;
 mod service_files;
 pub mod storage;

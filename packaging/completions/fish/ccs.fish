@@ -23,6 +23,8 @@ complete -c ccs -l stopall -d 'stop the cluster on all nodes, and disable it at 
 complete -c ccs -l poweroffall -d 'stop the cluster, and power off all nodes'
 complete -c ccs -l noenable -d 'with --start: do not enable at boot'
 complete -c ccs -l nodisable -d 'with --stop or --stopall: do not disable at boot'
+complete -c ccs -l backupcluster -r -F -d 'save all that fresh nodes need in one archive'
+complete -c ccs -l rebuildcluster -r -F -d 'create the cluster again from its archive'
 complete -c ccs -l lsmanagers -d 'list each luci and ccs that is paired with the nodes'
 complete -c ccs -l revokemanager -x -d 'end the access of a lost luci or ccs'
 complete -c ccs -l destroycluster -x -d 'stop the cluster, and delete its configuration and key on all nodes'

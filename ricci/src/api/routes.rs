@@ -28,7 +28,7 @@ use crate::http::problem::ApiError;
 use crate::http::request_body::{BodyMax, check_length};
 use crate::managers::{revocations, root_login};
 use crate::storage::folders::routes;
-use crate::{applications, servers, service_files, take_over};
+use crate::{applications, rebuild, servers, service_files, take_over};
 
 /// Who may call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -158,6 +158,12 @@ pub(crate) fn table() -> Vec<Route> {
         route(calls::COMPARE_FILES, "The names of the files that differ from another node's.", service_files::compare),
         route(calls::FILES_STEP, "Record the files of a service, or take another node's.", service_files::step),
         route(calls::FILE_HISTORY, "The versions of the files of a service.", service_files::history),
+        route(calls::PACK_FILES, "The files of a service with their contents, for an archive.", service_files::pack)
+            .named("PackedFiles"),
+        route(calls::REBUILD, "Whether this node is being rebuilt from an archive.", rebuild::show),
+        route(calls::REBUILD_STEP, "Run one step of a rebuild on a fresh node.", rebuild::step)
+            .up_to(calls::rebuild::PACKED_BYTES_MAX)
+            .status(204),
         route(calls::PEER_FILES, "The files of a service, for another member.", service_files::answer_peer)
             .open()
             .up_to(8 * SMALL),

@@ -75,6 +75,14 @@ pub(super) struct ServiceCache {
     pub(super) reviews: Mutex<Reviews>,
 }
 
+/// By the instance of the service.
+static KEPT: Mutex<BTreeMap<ServiceName, Arc<ServiceCache>>> = Mutex::new(BTreeMap::new());
+
+/// For a store that was changed while the cluster was stopped.
+pub(super) fn drop_cache(instance: &ServiceName) {
+    lock(&KEPT).remove(instance);
+}
+
 #[derive(Clone)]
 pub(super) struct Context {
     pub(super) app: Arc<App>,
@@ -119,7 +127,6 @@ async fn status(app: &App, life: Duration) -> Result<Arc<ClusterStatus>> {
 impl Context {
     /// `life`: how old the status may be.
     pub(super) async fn new(app: &Arc<App>, name: &ServiceName, life: Duration) -> Result<Self> {
-        static KEPT: Mutex<BTreeMap<ServiceName, Arc<ServiceCache>>> = Mutex::new(BTreeMap::new());
         let (conf, status) = (conf(app).await?, status(app, life).await?);
         let me = status.nodes.iter().find(|node| node.local).ok_or_else(|| not_running(app))?.name.clone();
         let name = ServiceName::parse(name.as_str());

@@ -278,6 +278,8 @@ async fn the_openapi_document_has_every_path() {
         calls::COMPARE_FILES.spec.path,
         calls::FILES_STEP.spec.path,
         calls::FILE_HISTORY.spec.path,
+        calls::PACK_FILES.spec.path,
+        calls::REBUILD.spec.path,
         calls::PEER_FILES.spec.path,
         calls::CLAIM.spec.path,
         calls::TASKS.spec.path,

@@ -15,6 +15,7 @@ mod never;
 mod packaged;
 mod pairing;
 mod peers;
+mod rebuild;
 mod released;
 mod revocations;
 mod secrets;

@@ -7,6 +7,7 @@
 mod call;
 pub mod claims;
 mod error;
+pub mod rebuild;
 pub mod receipts;
 mod table;
 pub mod tasks;

@@ -37,6 +37,7 @@ use model::survival::{Survival, SurvivalQuery};
 use crate::Call;
 use crate::Verb::{Delete, Get, Post, Put};
 use crate::claims::{Lease, LeaseRequest};
+use crate::rebuild::{PACKED_BYTES_MAX, PackedFiles, RebuildState, RebuildStep};
 use crate::receipts::{ReceiptRequest, ReceiptResponse};
 use crate::tasks::TaskCopy;
 
@@ -85,6 +86,13 @@ pub const FILES_STEP: Call<FilesStep, StorageStepResult> =
     Call::new(Post, "/v1/files/step").server_timeout_s(600).tolerate_stalls().ability("copy the files of services");
 pub const FILE_HISTORY: Call<(), FileHistory> =
     Call::new(Get, "/v1/services/{service}/files").ability("copy the files of services");
+pub const PACK_FILES: Call<(), PackedFiles> = Call::new(Get, "/v1/services/{service}/files/contents")
+    .server_timeout_s(180)
+    .answers_up_to(PACKED_BYTES_MAX)
+    .ability("back up or rebuild a cluster");
+pub const REBUILD: Call<(), RebuildState> = Call::new(Get, "/v1/rebuild").ability("back up or rebuild a cluster");
+pub const REBUILD_STEP: Call<RebuildStep, ()> =
+    Call::new(Post, "/v1/rebuild").server_timeout_s(600).tolerate_stalls().ability("back up or rebuild a cluster");
 /// Only nodes have the types of its bodies.
 pub const PEER_FILES: Call<(), ()> = Call::new(Post, "/v1/files/peer").server_timeout_s(120);
 pub const INSPECT_FOLDER: Call<FolderQuery, FolderFacts> =

@@ -21,16 +21,18 @@ pub(super) struct CcsError {
     pub(super) code: u8,
     /// A node did not respond, so a later attempt may succeed.
     pub(super) is_silent: bool,
+    /// The user has stopped a task, so no further one may begin.
+    pub(super) is_interruption: bool,
 }
 
 impl CcsError {
     pub(super) fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), code: 1, is_silent: false }
+        Self { text: text.into(), code: 1, is_silent: false, is_interruption: false }
     }
 
     /// An invalid command line.
     pub(super) fn usage(text: impl Into<String>) -> Self {
-        Self { text: text.into(), code: USAGE, is_silent: false }
+        Self { text: text.into(), code: USAGE, is_silent: false, is_interruption: false }
     }
 
     /// The line for stderr. An invalid command line names the help of its command.

@@ -11,6 +11,7 @@ mod fault;
 mod hosts;
 mod json;
 mod plans;
+pub mod rebuild;
 mod setup;
 mod tasks;
 mod wording;
@@ -60,7 +61,9 @@ fn run(options: &Options) -> Result<String, CcsError> {
         return Err(CcsError::usage("--defer requires a command that only edits the configuration"));
     }
     let can_predict = |command| {
-        command == "setup" || plans::commands::has_dry_run(command) || !(is_immediate(command) || command == "discard")
+        creates_cluster(command)
+            || plans::commands::has_dry_run(command)
+            || !(is_immediate(command) || command == "discard")
     };
     if options.dry_run && !options.command.is_some_and(can_predict) {
         return Err(CcsError::usage("--dry-run cannot be used with this command"));
@@ -76,6 +79,7 @@ fn run(options: &Options) -> Result<String, CcsError> {
         }
         Some("lsfenceopts") => fence_options(options)?,
         Some("setup") => setup::run(options)?,
+        Some("rebuildcluster") => rebuild::run(options)?,
         Some("setconf") => set_conf(options)?,
         Some("apply") => conf::declared::run(options)?,
         Some("export") => conf::declared::export(options)?,
@@ -101,7 +105,11 @@ fn run(options: &Options) -> Result<String, CcsError> {
 
 /// Whether a command changes more than the configuration, so that it cannot be deferred.
 fn is_immediate(command: &str) -> bool {
-    needs_ricci(command) || command == "setup" || conf::import::format_of(command).is_some()
+    needs_ricci(command) || creates_cluster(command) || conf::import::format_of(command).is_some()
+}
+
+fn creates_cluster(command: &str) -> bool {
+    ["setup", "rebuildcluster"].contains(&command)
 }
 
 fn needs_ricci(command: &str) -> bool {

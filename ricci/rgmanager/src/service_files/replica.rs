@@ -338,6 +338,22 @@ impl Replica {
         Ok(())
     }
 
+    /// Makes the paths equal to a version from an archive, whatever they contain. The store must have its contents.
+    /// The node then has no current version, as if the paths were newly declared.
+    pub fn install(&mut self, version: Arc<Version>, at: Time) -> Result<FileChange> {
+        let files = version.files.clone();
+        let disk = self.scan(&files)?;
+        let plan = Plan { take: changed(&disk, &version.tree), ..Plan::default() };
+        self.state = State { kept: std::mem::take(&mut self.state.kept), ..State::default() };
+        let change = if plan.take.is_empty() {
+            FileChange { id: random(), paths: BTreeMap::new() }
+        } else {
+            self.apply(&IncomingVersion { version, plan, files, disk }, at, &|| true)?
+        };
+        self.save(State { change: change.id, ..self.state.clone() })?;
+        self.store.forget_intent().map(|()| change)
+    }
+
     /// Takes a version that changes no file.
     pub fn adopt(&mut self, IncomingVersion { version, disk, .. }: &IncomingVersion) -> Result<()> {
         if self.current().is_some_and(|current| current.id() == version.id()) && self.state.own == *disk {

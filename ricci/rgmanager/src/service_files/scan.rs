@@ -91,7 +91,7 @@ impl Scanner {
     }
 
     /// The contents of a file as the last scan found it.
-    pub(super) fn read(&self, path: &str, digest: &Digest) -> Result<Vec<u8>> {
+    pub fn read(&self, path: &str, digest: &Digest) -> Result<Vec<u8>> {
         let bytes = replace::read(&self.root, path)?;
         if Digest::of(&bytes) == *digest { Ok(bytes) } else { Err(is_changing(path)) }
     }

@@ -79,7 +79,7 @@ fn every_command_has_an_example_and_every_example_is_understood() {
     all.sort();
     all.dedup();
     // These need another cluster than `CONF`, or files.
-    let cannot_succeed = ["-h ", "--setup", "--import", "watchdog", "--rmbackup"];
+    let cannot_succeed = ["-h ", "--setup", "--rebuildcluster", "--import", "watchdog", "--rmbackup"];
     let wrong = all.iter().filter_map(|line| {
         let here =
             line.replace("-h node1", "-h 127.0.0.1:1").replace("nodes=node1,node2", "nodes=127.0.0.91,127.0.0.92");

@@ -95,7 +95,7 @@ pub(crate) async fn carry_out(ctx: &Context<'_>, node: &NodeName, work: &BackupW
 }
 
 /// Another cluster that still writes to the repository. If one wrote just now, waits whether it does so again.
-pub(crate) async fn find_rival(
+pub async fn find_rival(
     cluster: &dyn Cluster,
     reports: &[RepositoryReport],
     query: &RepositoryQuery,

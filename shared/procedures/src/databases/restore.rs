@@ -64,7 +64,7 @@ pub struct Restore {
     pub is_test: bool,
     setup: Setup,
     /// Higher than that of any earlier restore.
-    number: u64,
+    pub number: u64,
     /// The nodes that get a new copy at once.
     others: Vec<NodeName>,
     /// The primary may have commits before the target that are not archived yet.

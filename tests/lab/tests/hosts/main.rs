@@ -51,6 +51,7 @@ mod probes;
 mod promotable;
 mod quorum_device;
 mod real_servers;
+mod rebuild;
 mod redis;
 mod releases;
 mod renames;

@@ -129,7 +129,7 @@ fn of_topic(topic: &Topic) -> String {
 
 pub(super) fn of_option(option: &OptionDefinition, words: &[String]) -> String {
     let host = if needs_host(option) { "-h HOST " } else { "" };
-    let dry_run = if option.long.is_some_and(|name| name == "setup" || commands::has_dry_run(name)) {
+    let dry_run = if option.long.is_some_and(|name| crate::ccs::creates_cluster(name) || commands::has_dry_run(name)) {
         " [--dry-run]"
     } else {
         ""

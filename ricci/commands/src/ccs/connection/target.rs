@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use management::wire::api::{CheckConf, ConfAccepted, ConfDocument, ProblemCode, Secret};
+use management::wire::api::{CheckConf, ConfAccepted, ConfDocument, ProblemCode, PutConf, Secret};
 use model::conf::changes::diff::line_diff;
 use model::conf::check::is_unfinished;
 use model::conf::check::services::data::{GENERATION, check_data};
@@ -550,6 +550,12 @@ pub(in crate::ccs) fn host_conf(remote: &NodeConnection) -> Result<Option<ConfDo
     }
 }
 
+/// Writes the configuration to the host's disk; fails if a cluster runs there. Returns the findings.
+pub(in crate::ccs) fn put_offline(remote: &NodeConnection, text: &str) -> Result<Vec<Finding>, CcsError> {
+    let put = PutConf { text: text.to_owned(), origin: origin(), offline: true, despite_agents: false };
+    Ok(remote.fetch(calls::PUT_CONF, &put)?.findings)
+}
+
 /// Sends the configuration to the running cluster, or to the host's disk if no cluster runs there. Returns the
 /// findings.
 pub(in crate::ccs) fn put_to_host(
@@ -558,7 +564,7 @@ pub(in crate::ccs) fn put_to_host(
     despite_agents: bool,
 ) -> Result<Vec<Finding>, CcsError> {
     let put = |offline| -> Result<ConfAccepted, calls::RicciError> {
-        let body = management::wire::api::PutConf { text: text.to_owned(), origin: origin(), offline, despite_agents };
+        let body = PutConf { text: text.to_owned(), origin: origin(), offline, despite_agents };
         remote.call(calls::PUT_CONF, &body)
     };
     let accepted = match put(false) {

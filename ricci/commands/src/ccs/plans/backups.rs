@@ -121,14 +121,25 @@ pub(in crate::ccs) fn restore(options: &Options, host: NodeConnection, words: &[
     );
     let nodes = Nodes::of_host(options, host)?;
     let nodes = if is_test { nodes } else { nodes.without_draft()? };
+    start_restore(options, &nodes, &ServiceName::parse(name), &entries, is_test)
+}
+
+/// Prints the review of a restore, and runs it.
+pub(in crate::ccs) fn start_restore(
+    options: &Options,
+    nodes: &Nodes,
+    service: &ServiceName,
+    entries: &RestoreEntries,
+    is_test: bool,
+) -> Result<String, CcsError> {
     let clock = Clock { now_us: clock::now().0.saturating_mul(1000), offset_s: clock::local_offset_s };
-    let (review, plan) = block_on(Restore::plan(&nodes, &ServiceName::parse(name), &entries, clock, is_test))?;
+    let (review, plan) = block_on(Restore::plan(nodes, service, entries, clock, is_test))?;
     if !review.periods.is_empty() {
         print(&format!("Can be restored: {}\n", state_text::periods(&review.periods)));
     }
     announce(&review.review)?;
     match plan {
-        Some(plan) => start(options, &nodes, plan, entries.backup.secrets()),
+        Some(plan) => start(options, nodes, plan, entries.backup.secrets()),
         None => Ok("Nothing was changed.\n".to_owned()),
     }
 }

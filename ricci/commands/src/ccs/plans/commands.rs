@@ -36,6 +36,7 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("adddatabase", add_database, true),
     ("addfolder", applications::add_folder, true),
     ("addfromtemplate", add_from_template, true),
+    ("backupcluster", crate::ccs::rebuild::backup::run, false),
     ("canceltask", run::cancel, false),
     ("destroycluster", destroy, false),
     ("growfolder", applications::grow_folder, true),

@@ -1,7 +1,7 @@
 //! The commands of `ccs` that run a procedure or query the nodes. `commands` lists them all.
 
 mod applications;
-mod backups;
+pub(super) mod backups;
 pub(super) mod commands;
 pub(super) mod databases;
 mod managers;

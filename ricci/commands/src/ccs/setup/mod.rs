@@ -4,7 +4,7 @@
 mod choices;
 mod guests;
 mod input;
-mod review;
+pub(super) mod review;
 
 use management::health::ProblemKind;
 use model::conf::{Document, Edit, apply};

@@ -48,7 +48,7 @@ impl Review {
         }
         let empty = empty.print();
         checked(&empty, &[])?;
-        let mut found = connect(options, wanted)?;
+        let mut found = connect(options, &wanted.name, &wanted.nodes)?;
         let stopped = found.iter().filter(|(_, report)| !report.rgmanager.running);
         let stopped = stopped.map(|(remote, _)| remote.host.as_str().into()).collect();
         found.sort_by_key(|(_, it)| std::cmp::Reverse((it.rgmanager.running, it.conf.as_ref().map(|it| it.version))));
@@ -126,7 +126,7 @@ impl Review {
     }
 }
 
-fn refuse(problems: Vec<String>) -> Result<(), CcsError> {
+pub(in crate::ccs) fn refuse(problems: Vec<String>) -> Result<(), CcsError> {
     if problems.is_empty() {
         return Ok(());
     }
@@ -145,15 +145,19 @@ fn checked(text: &str, edits: &[Edit]) -> procedures::Result<Conf> {
     })
 }
 
-/// Reports the problems of all nodes together.
-fn connect(options: &Options, wanted: &ClusterSpec) -> Result<Vec<(NodeConnection, NodeReport)>, CcsError> {
+/// Connects to the future nodes of the cluster `name`, in their order. Reports the problems of all of them together.
+pub(in crate::ccs) fn connect(
+    options: &Options,
+    name: &str,
+    nodes: &[NodeName],
+) -> Result<Vec<(NodeConnection, NodeReport)>, CcsError> {
     let (mut found, mut problems) = (Vec::new(), Vec::new());
-    for node in &wanted.nodes {
+    for node in nodes {
         match NodeConnection::of(options, node.as_str())
             .and_then(|remote| Ok((remote.fetch(calls::NODE, &())?, remote)))
         {
             Ok((report, remote)) => {
-                problems.extend(unsuitable(node, &report, &wanted.name, &found));
+                problems.extend(unsuitable(node, &report, name, &found));
                 found.push((remote, report));
             }
             Err(fault) if fault.text.contains("password of the user ricci") => {

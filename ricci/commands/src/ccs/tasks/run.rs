@@ -242,12 +242,12 @@ fn run_here(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<Option<
         lines.extend(aftermath(plan, journal)?.map(str::to_owned));
         let command = format!("{} --retry {}", nodes.host.ccs(), journal.id());
         lines.push(format!("The steps above are done. To continue, run: {command}"));
-        return Err(CcsError::new(lines.join("\n")));
+        return Err(CcsError { is_interruption: is_interrupted, ..CcsError::new(lines.join("\n")) });
     } else {
         lines.push("The cluster recovers by itself, but services are not moved back; see clustat.".to_owned());
     }
     journal.file.remove();
-    Err(CcsError::new(lines.join("\n")))
+    Err(CcsError { is_interruption: is_interrupted, ..CcsError::new(lines.join("\n")) })
 }
 
 fn closing(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<String, CcsError> {

@@ -38,6 +38,23 @@ pub(super) const CLUSTER: Topic = Topic {
         long("noenable", "with --start: do not enable at boot").examples(&["ccs -h node1 --start --noenable"]),
         long("nodisable", "with --stop or --stopall: do not disable at boot")
             .examples(&["ccs -h node1 --stop --nodisable"]),
+        long_value("backupcluster", "FILE", CompletionSource::File, "save all that fresh nodes need in one archive")
+            .about(
+                "The archive has cluster.conf, the keys, the secrets, the certificate of the witness, and the files \
+                 that follow services. It is not encrypted, and only its owner can read it. If FILE is a folder, \
+                 the archive gets a name with the time. The cluster must have quorum. The command lists the data \
+                 that the archive cannot bring back.",
+            )
+            .examples(&["/mnt/backup/prod.tar.gz"]),
+        long_value("rebuildcluster", "FILE", CompletionSource::File, "create the cluster again from its archive")
+            .about(
+                "Before it, install the packages on fresh nodes with the former names, and run there: passwd ricci. \
+                 It installs the contents of the archive, starts the cluster, and restores each PostgreSQL database \
+                 from its repository before it serves. It refuses nodes that belong to a cluster, and addresses that \
+                 are in use. Repeat it to continue after a failure. With -f, the nodes get that cluster.conf instead \
+                 of the archived one. With -i, servers that are not installed are only a warning.",
+            )
+            .examples(&["prod.tar.gz --dry-run", "prod.tar.gz"]),
         long("lsmanagers", "list each luci and ccs that is paired with the nodes"),
         long_value("revokemanager", "FINGERPRINT", NOTHING, "end the access of a lost luci or ccs")
             .about("Its connections close. A node that is off follows when it joins. It names the secrets to replace.")

@@ -1,0 +1,82 @@
+//! What `ccs` exchanges with ricci to back up a cluster, and to rebuild it on fresh nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::conf::services::service_files::FileSet;
+use model::ids::{NodeName, ServiceName};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The most that the files of one service take as JSON, with their paths and owners.
+pub const PACKED_BYTES_MAX: usize = 48 << 20;
+
+/// The files that follow a service, by their full paths.
+pub type PackedFiles = BTreeMap<String, PackedFile>;
+
+/// A file, folder or link with its contents.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PackedFile {
+    pub kind: PackedKind,
+    pub mode: u32,
+    /// By name, because nodes can have different numbers.
+    pub user: String,
+    pub group: String,
+    /// The contents of a regular file.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub base64: String,
+}
+
+impl std::fmt::Debug for PackedFile {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("PackedFile(contents not shown)")
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum PackedKind {
+    Folder,
+    File,
+    /// With its target.
+    Link(String),
+}
+
+/// An unfinished rebuild. Only this record distinguishes its nodes from those of the original cluster, which have the
+/// same key and configuration.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct RebuildState {
+    /// Identifies the archive and the configuration. `None`: the node is not being rebuilt.
+    pub id: Option<String>,
+    /// The node has everything from the archive, and the cluster may have run on it since.
+    pub is_prepared: bool,
+}
+
+/// A step of a rebuild on one node. Each can be repeated.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RebuildStep {
+    /// As in `RebuildState`.
+    pub id: String,
+    pub action: RebuildAction,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum RebuildAction {
+    /// Refused on a node that has a cluster.conf, unless this rebuild has written it.
+    Begin,
+    /// Makes the paths of a service equal to `contents`. The node keeps its former files as a version.
+    InstallFiles {
+        service: ServiceName,
+        node: NodeName,
+        files: FileSet,
+        contents: PackedFiles,
+    },
+    /// Ends the preparation. The cluster will not start the `disabled` services, which are named by their instance.
+    Prepare {
+        disabled: BTreeSet<ServiceName>,
+    },
+    End,
+}
