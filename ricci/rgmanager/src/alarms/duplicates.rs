@@ -148,6 +148,7 @@ impl Duplicates {
         };
         let (address, name) = (found.address.to_string(), service.name.bare());
         if self.sets_addresses && !service.frozen && !self.is_needed(found, own) && netlink::remove(found).is_ok() {
+            address::disconnect::after_removal(found.address);
             let cause = sentence!(
                 "The address {address} was removed from {node}, because its service {name} runs on {owner}",
                 address,

@@ -18,7 +18,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::address::{self, probe};
+use super::address::{self, disconnect, probe};
 use super::output::known_passwords::KnownPasswords;
 use super::output::masking::{mask, mask_log};
 use super::output::ports;
@@ -232,8 +232,13 @@ impl AgentsState {
             return with_link(&spec, spec.refused(OCF_SUCCESS, String::new()));
         }
         let earlier = self.living(&spec);
+        let removes_address = self.places.sets_addresses && spec.operation == Operation::Stop;
+        let hold = if removes_address { Box::pin(disconnect::before_stop(&spec)).await } else { None };
         let agent = Box::pin(process::run(program, abort.clone()));
         let ended = Box::pin(mounts::around(&spec, self.cgroups.as_ref(), agent)).await;
+        if let Some(hold) = hold {
+            Box::pin(hold.end()).await;
+        }
         if spec.operation == Operation::Stop {
             address::end_announcements(&spec).await;
         }
@@ -250,11 +255,11 @@ impl AgentsState {
         if finished.code != Some(OCF_SUCCESS) {
             return with_earlier(finished, &earlier, &self.living(&spec));
         }
-        if self.places.sets_addresses
-            && spec.operation == Operation::Stop
-            && let Err(error) = address::remove_leftover(&spec)
-        {
-            return spec.refused(OCF_ERR_GENERIC, format!("cannot remove the address: {error}"));
+        if removes_address {
+            if let Err(error) = address::remove_leftover(&spec) {
+                return spec.refused(OCF_ERR_GENERIC, format!("cannot remove the address: {error}"));
+            }
+            disconnect::after_stop(&spec);
         }
         self.end_leftovers(&spec, finished).await
     }

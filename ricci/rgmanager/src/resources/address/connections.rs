@@ -1,11 +1,14 @@
-//! The TCP connections of an IPv4 address: whether a client waits for a response, and how to close them. Uses the
+//! The TCP connections of an address: whether a client waits for a response, and how to close them. Uses the
 //! same kernel interface as `ss`.
 
+use std::collections::BTreeSet;
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
+use rustix::io::Errno;
 use rustix::net::netlink::SOCK_DIAG;
 
+use super::process_sockets;
 use crate::machine::netlink::{AF_INET, AF_INET6, CHANGE, DUMP, ask, attributes, number_u32};
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
@@ -18,12 +21,14 @@ const INFO: u16 = 2;
 const SELECT_INFO: u8 = 1 << (INFO - 1);
 
 const ESTABLISHED: u8 = 1;
+const SYN_SENT: u8 = 2;
 const SYN_RECEIVED: u8 = 3;
 const FIN_WAIT_1: u8 = 4;
+const FIN_WAIT_2: u8 = 5;
 const CLOSE_WAIT: u8 = 8;
 const LAST_ACK: u8 = 9;
 const CLOSING: u8 = 11;
-const STATES: [u8; 6] = [ESTABLISHED, SYN_RECEIVED, FIN_WAIT_1, CLOSE_WAIT, LAST_ACK, CLOSING];
+const STATES: [u8; 8] = [ESTABLISHED, SYN_SENT, SYN_RECEIVED, FIN_WAIT_1, FIN_WAIT_2, CLOSE_WAIT, LAST_ACK, CLOSING];
 
 /// A busy client can take this long to send its first request, and a busy server can pause this long within its first
 /// response. Clients do not repeat a request that fails on a new connection.
@@ -40,6 +45,8 @@ pub(super) struct Connection {
     retransmits: u8,
     /// Ports, addresses and the kernel's cookie, as received.
     id: Vec<u8>,
+    /// Of its socket; 0 if no process has it.
+    inode: u32,
     unread: u32,
     unacknowledged: u32,
     /// How long ago it last sent and received data.
@@ -59,6 +66,7 @@ impl Connection {
         }
         match self.state {
             SYN_RECEIVED => true,
+            SYN_SENT | FIN_WAIT_2 => false,
             ESTABLISHED | CLOSE_WAIT => {
                 let is_answered = self.has_sent && self.sent_ms <= self.received_ms;
                 let is_asked = self.segments_received > 0 && !is_answered && self.received_ms < limit_ms;
@@ -77,7 +85,7 @@ impl Connection {
 }
 
 /// All connections of the address that are not closed.
-pub(super) fn list(address: Ipv4Addr) -> io::Result<Vec<Connection>> {
+pub(super) fn list(address: IpAddr) -> io::Result<Vec<Connection>> {
     let mut found = Vec::new();
     for family in FAMILIES {
         let mut question = vec![family, IPPROTO_TCP, SELECT_INFO, 0];
@@ -89,8 +97,18 @@ pub(super) fn list(address: Ipv4Addr) -> io::Result<Vec<Connection>> {
     Ok(found)
 }
 
-/// Closes a connection and notifies its client immediately.
-pub(super) fn close(connection: &Connection) -> io::Result<()> {
+/// Resets connections, which wakes the processes that wait on them. Clients are notified while the node has the address.
+pub(super) fn close(connections: &[Connection]) {
+    // A kernel without `CONFIG_INET_DIAG_DESTROY` refuses all of them.
+    let is_refused = |connection: &&Connection| {
+        destroy(connection)
+            .is_err_and(|error| !matches!(Errno::from_io_error(&error), Some(Errno::NOENT | Errno::STALE)))
+    };
+    let inodes = connections.iter().filter(is_refused).map(|connection| connection.inode);
+    process_sockets::disconnect(BTreeSet::from_iter(inodes.filter(|inode| *inode != 0)));
+}
+
+fn destroy(connection: &Connection) -> io::Result<()> {
     let mut order = vec![connection.family, IPPROTO_TCP, 0, 0];
     order.extend(u32::MAX.to_ne_bytes());
     order.extend(&connection.id);
@@ -99,14 +117,19 @@ pub(super) fn close(connection: &Connection) -> io::Result<()> {
 
 /// INET_DIAG_REQ_BYTECODE with one condition, INET_DIAG_BC_S_COND: the local address. On a match, the program jumps to
 /// its end; otherwise it jumps past the end, which excludes the connection.
-fn only(address: Ipv4Addr) -> Vec<u8> {
-    let mut filter = [20_u16.to_ne_bytes(), 1_u16.to_ne_bytes()].concat();
-    filter.extend([7, 16]);
-    filter.extend(20_u16.to_ne_bytes());
-    filter.extend([2, 32, 0, 0]);
+fn only(address: IpAddr) -> Vec<u8> {
+    let (family, bits, length, octets) = match address {
+        IpAddr::V4(address) => (AF_INET, 32, 16_u8, address.octets().to_vec()),
+        IpAddr::V6(address) => (AF_INET6, 128, 28, address.octets().to_vec()),
+    };
+    let past_the_end = u16::from(length) + 4;
+    let mut filter = [past_the_end.to_ne_bytes(), 1_u16.to_ne_bytes()].concat();
+    filter.extend([7, length]);
+    filter.extend(past_the_end.to_ne_bytes());
+    filter.extend([family, bits, 0, 0]);
     // Any port.
     filter.extend((-1_i32).to_ne_bytes());
-    filter.extend(address.octets());
+    filter.extend(octets);
     filter
 }
 
@@ -119,6 +142,7 @@ fn read(body: &[u8]) -> Option<Connection> {
         state: *body.get(1)?,
         retransmits: *body.get(3)?,
         id: body.get(4..52)?.to_vec(),
+        inode: number_u32(body, 68)?,
         unread: number_u32(body, 56)?,
         unacknowledged: number_u32(body, 60)?,
         sent_ms: of_info(44),
@@ -131,7 +155,7 @@ fn read(body: &[u8]) -> Option<Connection> {
 #[cfg(test)]
 mod tests {
     use std::io::{Read, Write};
-    use std::net::{TcpListener, TcpStream};
+    use std::net::{Ipv4Addr, TcpListener, TcpStream};
     use std::thread::sleep;
     use std::time::{Duration, Instant};
 
@@ -148,7 +172,7 @@ mod tests {
 
     fn busy(address: Ipv4Addr, port: u16) -> bool {
         let of_server = |one: &Connection| one.id[..2] == port.to_be_bytes();
-        list(address).unwrap().iter().filter(|one| of_server(one)).any(|one| one.is_busy(LIMIT_MS))
+        list(address.into()).unwrap().iter().filter(|one| of_server(one)).any(|one| one.is_busy(LIMIT_MS))
     }
 
     #[test]
@@ -175,6 +199,26 @@ mod tests {
         server.read_exact(&mut [0; 3]).unwrap();
         assert!(busy_for(LIMIT_MS, again), "the server works on it");
         assert!(!busy(Ipv4Addr::new(127, 88, 0, 2), port), "another address");
+    }
+
+    #[test]
+    fn closing_wakes_a_blocked_server_and_resets_its_client_with_and_without_the_kernels_help() {
+        let by_process: fn(&[Connection]) =
+            |all| process_sockets::disconnect(all.iter().map(|one| one.inode).collect());
+        for (last, close) in [(3, close as fn(&[Connection])), (4, by_process)] {
+            let address = Ipv4Addr::new(127, 88, 0, last);
+            let (mut client, mut server) = connect(address);
+            let port = server.local_addr().unwrap().port();
+            server.set_write_timeout(Some(Duration::from_secs(30))).unwrap();
+            let writer = std::thread::spawn(move || io::copy(&mut io::repeat(0), &mut server).unwrap_err().kind());
+            client.read_exact(&mut [0; 1]).unwrap();
+            let mut all = list(address.into()).unwrap();
+            all.retain(|one| one.id[..2] == port.to_be_bytes());
+            close(&all);
+            assert_ne!(writer.join().unwrap(), io::ErrorKind::WouldBlock, "{address}");
+            let end = io::copy(&mut client, &mut io::sink()).map_err(|error| error.kind());
+            assert_eq!(end, Err(io::ErrorKind::ConnectionReset), "{address}");
+        }
     }
 
     #[test]

@@ -4,12 +4,15 @@
 //! agent has started its shell; the agent then finds it in place. `hand_over` moves an address to a node where its
 //! service is ready: new connections wait, the server completes its responses, the address is removed, and the next
 //! owner gets the waiting connections. `is_in_place` spares a regular check the processes of the agent. In all other
-//! cases the agent does the work.
+//! cases the agent does the work. Whoever removes an address has `disconnect` end its connections.
 
 mod assign;
 mod connections;
+pub(crate) mod disconnect;
+mod firewall;
 mod late_connections;
 pub mod probe;
+mod process_sockets;
 mod remove;
 
 use std::collections::BTreeMap;
@@ -22,11 +25,13 @@ use engine::Operation;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use self::firewall::Hold;
 use self::late_connections::PacketCapture;
 pub(crate) use self::remove::{is_gone, remove_at_once, remove_leftover};
 use super::paths::AGENT_STATE;
 use super::run::{RunSpec, Runner, essentials};
 use crate::machine::netlink;
+use node::atomic_files::off_loop;
 use node::process::{self, Program, Termination};
 
 /// Time for responses that the server has started. New connections wait meanwhile.
@@ -34,11 +39,6 @@ const ANSWERS_LIMIT: Duration = Duration::from_secs(1);
 const ANSWERS_LIMIT_MS: u32 = 1000;
 /// The kernel does not report the end of a response, so it is polled.
 const ANSWERS_POLL: Duration = Duration::from_millis(2);
-/// Timeout for `nft`, which takes a few milliseconds.
-const FIREWALL_TIMEOUT: Duration = Duration::from_millis(500);
-/// The kernel lets connections through again after this time, even if this daemon has been killed.
-const HOLD: &str = "3s";
-const NFT: &str = "/usr/sbin/nft";
 
 /// The program with which IPaddr2 announces addresses. Distributions have it in one of these places.
 const SEND_ARP: [&str; 2] = ["/usr/libexec/heartbeat/send_arp", "/usr/lib/heartbeat/send_arp"];
@@ -169,10 +169,11 @@ pub(super) async fn hand_over(spec: &RunSpec) -> bool {
         Ok(latecomers) => drop(std::thread::spawn(move || latecomers.pass_on())),
         Err(error) => tracing::debug!("cannot hand over connections to {address}: {error}"),
     }
-    firewall(hold(address)).await;
+    let hold = Hold::begin(address.into()).await;
     finish_answers(address).await;
     let removed = netlink::remove(&place);
-    tokio::spawn(async move { firewall(format!("delete table ip {}\n", table(address))).await });
+    tokio::spawn(hold.end());
+    disconnect::after_stop(spec);
     removed
         .inspect_err(|error| tracing::debug!("cannot move {address} without interruption; its agent moves it: {error}"))
         .is_ok()
@@ -193,16 +194,16 @@ async fn wait_for_announcer(address: Ipv4Addr) -> bool {
 async fn finish_answers(address: Ipv4Addr) {
     let begun = Instant::now();
     loop {
-        let all = connections::list(address).unwrap_or_else(|error| {
+        let all = connections::list(address.into()).unwrap_or_else(|error| {
             tracing::debug!("cannot list connections to {address}: {error}");
             Vec::new()
         });
         let is_late = begun.elapsed() >= ANSWERS_LIMIT;
         let (busy, idle): (Vec<_>, Vec<_>) = all.into_iter().partition(|one| one.is_busy(ANSWERS_LIMIT_MS));
         // Clients notice this now, and not at their next request. The connection may have ended meanwhile.
-        for connection in idle.iter().chain(busy.iter().filter(|_| is_late)).filter(|one| one.is_open()) {
-            let _ = connections::close(connection);
-        }
+        let ending = idle.iter().chain(busy.iter().filter(|_| is_late)).filter(|one| one.is_open());
+        let ending = Vec::from_iter(ending.cloned());
+        off_loop(move || connections::close(&ending)).await;
         if is_late && !busy.is_empty() {
             tracing::warn!(
                 "{address} moves although {} requests are still in progress; they took longer than 1 s",
@@ -213,36 +214,6 @@ async fn finish_answers(address: Ipv4Addr) {
             return;
         }
         tokio::time::sleep(ANSWERS_POLL).await;
-    }
-}
-
-fn table(address: Ipv4Addr) -> String {
-    format!("rgmanager_{}", address.to_string().replace('.', "_"))
-}
-
-/// Rules that drop connection requests to the address. `latecomers` has copies of them.
-fn hold(address: Ipv4Addr) -> String {
-    let table = table(address);
-    format!(
-        "add table ip {table}\ndelete table ip {table}\ntable ip {table} {{\n\
-         set moving {{ type ipv4_addr; flags timeout; }}\n\
-         chain input {{\ntype filter hook input priority -300;\n\
-         ip daddr @moving tcp flags & (syn | ack) == syn drop\n}}\n}}\n\
-         add element ip {table} moving {{ {address} timeout {HOLD} }}\n"
-    )
-}
-
-async fn firewall(rules: String) {
-    let program = Program {
-        path: NFT.into(),
-        arguments: vec!["-f".into(), "-".into()],
-        environment: essentials(),
-        stdin: Some(rules.into_bytes()),
-        timeout: Some(FIREWALL_TIMEOUT),
-    };
-    let ended = process::run(program, CancellationToken::new()).await;
-    if !matches!(ended.how, Termination::Exited(0)) {
-        tracing::debug!("nft: {:?} {}", ended.how, ended.output);
     }
 }
 

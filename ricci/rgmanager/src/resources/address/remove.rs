@@ -9,21 +9,35 @@ use std::os::fd::AsFd as _;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::machine::netlink::{self, Link, OwnAddress};
-use crate::resources::address::probe;
+use crate::resources::address::{disconnect, probe};
 use crate::resources::run::RunSpec;
+
+const NAMESPACE: &str = "network_namespace";
 
 /// Called after a successful stop.
 pub(crate) fn remove_leftover(spec: &RunSpec) -> io::Result<()> {
     let Some(address) = probe::address_of(spec) else { return Ok(()) };
-    let Some(name) = parameter(spec, "network_namespace") else { return remove(spec, address) };
+    in_namespace(spec, || remove(spec, address))
+}
+
+pub(super) fn has_namespace(spec: &RunSpec) -> bool {
+    parameter(spec, NAMESPACE).is_some()
+}
+
+/// Runs `work` in the network namespace of the address, unless that no longer exists.
+pub(super) fn in_namespace<T: Default + Send>(
+    spec: &RunSpec,
+    work: impl FnOnce() -> io::Result<T> + Send,
+) -> io::Result<T> {
+    let Some(name) = parameter(spec, NAMESPACE) else { return work() };
     let namespace = match File::open(format!("/run/netns/{name}")) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(T::default()),
         other => other?,
     };
     std::thread::scope(|scope| {
         let inside = std::thread::Builder::new().spawn_scoped(scope, || {
             move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
-            remove(spec, address)
+            work()
         });
         inside?.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
@@ -32,8 +46,19 @@ pub(crate) fn remove_leftover(spec: &RunSpec) -> io::Result<()> {
 /// Whether the address of a failed stop is gone nevertheless. The agent fails if `remove_at_once` or a network manager
 /// removes the address between its check and its own removal.
 pub(crate) fn is_gone(spec: &RunSpec) -> bool {
-    let address = probe::address_of(spec).filter(|_| parameter(spec, "network_namespace").is_none());
+    let address = probe::address_of(spec).filter(|_| !has_namespace(spec));
     address.is_some_and(|address| netlink::addresses().is_ok_and(|all| all.iter().all(|own| own.address != address)))
+}
+
+/// Whether the node has the address, and will not have it after the stop. With `lvs_support`, it moves to `lo`.
+pub(super) fn leaves_node(spec: &RunSpec, address: IpAddr) -> io::Result<bool> {
+    let stays =
+        parameter(spec, "lvs_support").is_some_and(|it| ["1", "true", "yes", "on"].contains(&&*it.to_lowercase()));
+    let mut found = netlink::addresses()?;
+    found.retain(|own| own.address == address);
+    let ([own], false) = (found.as_slice(), stays) else { return Ok(false) };
+    let is_its_link = |link: &Link| link.index == own.index && may_be_on(spec, own, link);
+    Ok(has_prefix(spec, own.prefix) && netlink::links()?.iter().any(is_its_link))
 }
 
 fn remove(spec: &RunSpec, address: IpAddr) -> io::Result<()> {
@@ -64,6 +89,9 @@ pub(crate) fn remove_at_once(address: IpAddr) -> io::Result<bool> {
         keep_secondaries(own, &all, &link)?;
         netlink::remove(own)?;
         was_here = true;
+    }
+    if was_here {
+        disconnect::after_removal(address);
     }
     Ok(was_here)
 }

@@ -1,0 +1,83 @@
+//! Ends the TCP connections of an address that leaves the node. The kernel would keep them, and a server that waits on
+//! one keeps its locks and its snapshot for a quarter of an hour or longer.
+
+use std::io;
+use std::net::IpAddr;
+
+use model::agents::footprint::parse_address;
+use node::atomic_files::off_loop;
+
+use super::connections::{self, Connection};
+use super::firewall::Hold;
+use super::{probe, remove};
+use crate::machine::netlink;
+use crate::resources::run::{RunSpec, Runner};
+
+fn address_of(spec: &RunSpec) -> Option<IpAddr> {
+    match &spec.runner {
+        Runner::Ocf { kind, .. } if kind == "IPv6addr" => parse_address(spec.parameters.get("ipv6addr")?),
+        _ => probe::address_of(spec),
+    }
+}
+
+/// Resets the open connections while their clients can still be notified. Those that connect again at once wait for the
+/// next owner.
+pub(crate) async fn before_stop(spec: &RunSpec) -> Option<Hold> {
+    let address = address_of(spec)?;
+    if with_open_connections(spec, address, |_| {}).await == 0 {
+        return None;
+    }
+    let hold = if remove::has_namespace(spec) { None } else { Some(Hold::begin(address).await) };
+    let count = with_open_connections(spec, address, connections::close).await;
+    tracing::info!("closed {count} connections to {address} before its removal");
+    hold
+}
+
+/// Returns their number. An address that stays on the node keeps its connections.
+async fn with_open_connections(spec: &RunSpec, address: IpAddr, work: fn(&[Connection])) -> usize {
+    let spec = spec.clone();
+    let visit = move || {
+        remove::in_namespace(&spec, || {
+            if !remove::leaves_node(&spec, address)? {
+                return Ok(0);
+            }
+            let mut open = connections::list(address)?;
+            open.retain(Connection::is_open);
+            work(&open);
+            Ok(open.len())
+        })
+    };
+    off_loop(visit).await.inspect_err(|error| log_failure(address, error)).unwrap_or_default()
+}
+
+/// Closes what is left after a stop. The next start does not wait for that.
+pub(crate) fn after_stop(spec: &RunSpec) {
+    let Some(address) = address_of(spec) else { return };
+    let spec = spec.clone();
+    in_background(address, move || remove::in_namespace(&spec, || close_orphans(address)));
+}
+
+/// For an address that another node has, too. A reset before the removal could draw its clients to this node.
+pub(crate) fn after_removal(address: IpAddr) {
+    in_background(address, move || close_orphans(address));
+}
+
+fn in_background(address: IpAddr, work: impl FnOnce() -> io::Result<()> + Send + 'static) {
+    let started = std::thread::Builder::new().spawn(move || work().inspect_err(|error| log_failure(address, error)));
+    if let Err(error) = started {
+        log_failure(address, &error);
+    }
+}
+
+fn close_orphans(address: IpAddr) -> io::Result<()> {
+    // In this order, no connection is closed that began after the address had returned.
+    let orphans = connections::list(address)?;
+    if netlink::addresses()?.iter().all(|own| own.address != address) {
+        connections::close(&orphans);
+    }
+    Ok(())
+}
+
+fn log_failure(address: IpAddr, error: &io::Error) {
+    tracing::warn!("cannot close the connections to {address}: {error}");
+}
