@@ -9,6 +9,7 @@ mod lags;
 mod mariadb;
 mod postgresql;
 mod redis;
+mod replay_progress;
 mod reporter;
 mod restarts;
 mod server;
@@ -27,6 +28,7 @@ use model::conf::services::databases::{Database, DatabaseKind};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
+pub(crate) use self::mariadb::OptionFiles;
 pub use self::postgresql::{BackupRequest, BackupWork, reindex};
 use self::reporter::Reporter;
 use self::server::{DriverEnvironment, Server};

@@ -114,8 +114,10 @@ pub(super) struct ServerObservation {
     pub(super) has_local_writes: bool,
     /// Why a standby does not replay or does not answer queries.
     pub(super) obstacle: Option<String>,
-    /// Why the server refuses writes, if it reports that itself.
+    /// Why the server cannot write, if it reports that itself.
     pub(super) write_error: Option<String>,
+    /// The setting because of which a primary refuses the writes of clients.
+    pub(super) write_refusal: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -149,6 +151,7 @@ impl From<State> for ServerObservation {
             has_local_writes: false,
             obstacle: None,
             write_error: None,
+            write_refusal: None,
         }
     }
 }

@@ -236,6 +236,7 @@ impl<S: Server> CopyWorker<S> {
         ctx.reporter.note(|figures| {
             (figures.restart, figures.awaits_restart) = (restart, needs_restart);
             figures.replaced_program.take_if(|_| !runs);
+            figures.write_refusal = seen.write_refusal.clone().filter(|_| matches!(seen.state, State::Primary { .. }));
         });
         Ok(ServerObservation { has_local_writes: is_stray, needs_restart, ..seen })
     }

@@ -20,7 +20,8 @@ struct CopyContext<'a> {
 pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut Vec<Problem>) {
     for copy in &database.copies {
         let subject = CopyContext { service, database, copy };
-        problems.extend([subject.stray(), subject.disk(), subject.lacks(), subject.settings()].into_iter().flatten());
+        let found = [subject.stray(), subject.disk(), subject.write_refusal(), subject.lacks(), subject.settings()];
+        problems.extend(found.into_iter().flatten());
     }
 }
 
@@ -78,6 +79,16 @@ impl CopyContext<'_> {
             "Free or add space on {node}, or repair its disk. Do not delete files of the server.",
             node
         )))
+    }
+
+    fn write_refusal(self) -> Option<Problem> {
+        let name = self.service.name.bare();
+        let node = self.database.primary.as_ref().filter(|primary| **primary == self.copy.node)?;
+        let why = self.copy.figures.write_refusal.as_ref()?;
+        let problem = self.problem("writes", sentence!("{name} refuses writes on {node}", name, node));
+        let problem = problem.cause(why).advice(sentence!("Change this setting of the server on {node}.", node));
+        // An administrator who has frozen a service may have stopped its writes on purpose.
+        Some(if self.service.frozen { problem } else { problem.error() })
     }
 
     fn lacks(self) -> Option<Problem> {

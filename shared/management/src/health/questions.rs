@@ -5,7 +5,7 @@ use model::ids::{ServiceName, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::Text;
-use model::status::{AddressReason, CheckResult, CheckState, ClusterStatus, ServiceStatus, trial_key};
+use model::status::{AddressReason, CheckResult, CheckState, ClusterStatus, Protection, ServiceStatus, trial_key};
 use model::survival::WeakPointCause;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -186,9 +186,23 @@ impl Health {
     }
 }
 
+/// A client check only reads, so it passes on such a database.
+fn write_refusal(service: &ServiceStatus) -> Option<Text> {
+    let database = service.database.as_deref().filter(|_| service.state == ServiceState::Started)?;
+    let figures = &database.copy(database.primary.as_ref()?)?.figures;
+    match figures.write_error.as_ref().or(figures.write_refusal.as_ref()) {
+        Some(why) => Some(why.into()),
+        None if database.protection == Protection::CommitsWait => Some(sentence!("no standby confirms commits").into()),
+        None => None,
+    }
+}
+
 pub(super) fn served(service: &ServiceStatus) -> ReadinessAnswer {
     if let Some(node) = service.cut_off_owner() {
         return ReadinessStatus::Unknown.because(AddressReason::StillAnswers.sentence(node), None);
+    }
+    if let Some(why) = write_refusal(service) {
+        return ReadinessStatus::No.because(sentence!("it refuses writes: {why}", why), None);
     }
     let nodes = Text::list(service.running_on().into_iter().map(|node| node.as_str().into()));
     let checked = service.checks.iter().flat_map(|check| &check.probes).map(|probe| probe.at).min();

@@ -160,6 +160,9 @@ pub struct CopyFigures {
     pub obstacle: Option<String>,
     /// Why the copy cannot write, such as a full disk.
     pub write_error: Option<String>,
+    /// The setting because of which the primary refuses the writes of clients. It does not move for that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub write_refusal: Option<String>,
     /// How often it could not write as the primary in the last hour.
     pub write_failures: u32,
     /// The free space of its disk, if that is nearly full.

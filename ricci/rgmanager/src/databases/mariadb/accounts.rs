@@ -12,7 +12,7 @@ use model::ids::NodeId;
 use sha1::{Digest as _, Sha1};
 
 use super::files::Files;
-use super::session::{identifier, literal};
+use super::session::{Row, identifier, literal};
 use super::{ANSWER_WAIT, Mariadb, PollDeadline};
 use crate::databases::DriverResult;
 use crate::databases::server::Context;
@@ -26,8 +26,8 @@ const READ_PRIVILEGES: &str =
     "SELECT, SHOW VIEW, EXECUTE, TRIGGER, EVENT, RELOAD, LOCK TABLES, BINLOG MONITOR, SLAVE MONITOR";
 
 const ACCOUNTS: &str = "SELECT User, Host, JSON_VALUE(Priv, '$.authentication_string') AS hash, \
-    JSON_VALUE(Priv, '$.account_locked') IN ('1', 'true') AS locked, JSON_EXISTS(Priv, '$.rgmanager') AS marked \
-    FROM mysql.global_priv";
+    JSON_VALUE(Priv, '$.account_locked') IN ('1', 'true') AS locked, JSON_EXISTS(Priv, '$.rgmanager') AS marked, \
+    JSON_VALUE(Priv, '$.rgmanager_secret') AS secret, JSON_VALUE(Priv, '$.rgmanager_hash') AS secret_hash FROM mysql.global_priv";
 
 /// The first access to a MEMORY table after a start logs a `TRUNCATE`, also on a standby. It must be one line.
 const OPEN_MEMORY_TABLES: &str = "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; \
@@ -146,9 +146,9 @@ impl Mariadb {
                 self.ask(files, &format!("CREATE USER IF NOT EXISTS {user} ACCOUNT LOCK")).await?;
             }
             // Earlier releases granted less.
-            if row.is_none() || (user == REPLICATOR && !std::mem::replace(&mut self.has_granted, true)) {
+            if row.is_none() || !self.has_granted {
                 let privileges = if user == REPLICATOR { READ_PRIVILEGES } else { "REPLICATION SLAVE" };
-                self.ask(files, &format!("GRANT {privileges} ON *.* TO {user}")).await?;
+                self.ask(files, &format!("GRANT {privileges}, CONNECTION ADMIN ON *.* TO {user}")).await?;
             }
             if row.is_none_or(|row| (row.text("locked") == "1") != *is_locked) {
                 let lock = if *is_locked { "LOCK" } else { "UNLOCK" };
@@ -156,6 +156,7 @@ impl Mariadb {
                 self.ask(files, &format!("ALTER USER {user} IDENTIFIED BY PASSWORD '{hash}' {options}")).await?;
             }
         }
+        self.has_granted = true;
         let sessions = format!("SELECT DISTINCT User FROM information_schema.processlist WHERE User {own}");
         let patience = PollDeadline::new(ANSWER_WAIT, "disconnect a standby");
         loop {
@@ -184,6 +185,34 @@ impl Mariadb {
             }
         }
         Ok(())
+    }
+
+    /// Gives a new password of cluster.conf to the user's accounts: to ours, and to others with the former password.
+    /// `SET PASSWORD` changes only the account of its session. Our accounts record the secret that they last got, so a
+    /// password that the user has changed stays until cluster.conf has a new one.
+    pub(super) async fn follow_password(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
+        let Some(user) = ctx.job.database.attribute("user") else { return Ok(()) };
+        let name = literal(user);
+        let hash = hash(&ctx.password("user_password")?);
+        let secret = model::conf::digest(ctx.job.database.attribute("user_password").unwrap_or_default()).0;
+        let present = self.ask(files, &format!("{ACCOUNTS} WHERE User = {name}")).await?;
+        if present.iter().all(|row| row.text("marked") != "1" || row.text("secret") == secret) {
+            return Ok(());
+        }
+        let is_outdated = |row: &&Row| !row.text("secret").is_empty() && row.text("secret") != secret;
+        let former: BTreeSet<&str> = present.iter().filter(is_outdated).map(|row| row.text("secret_hash")).collect();
+        for row in &present {
+            let follows = former.contains(row.text("hash")) || (row.text("marked") == "1" && !former.is_empty());
+            if follows && row.text("hash") != hash {
+                let host = literal(row.text("Host"));
+                self.ask(files, &format!("ALTER USER {name}@{host} IDENTIFIED BY PASSWORD '{hash}'")).await?;
+            }
+        }
+        let record = format!(
+            "UPDATE mysql.global_priv SET Priv = JSON_SET(Priv, '$.rgmanager_secret', '{secret}', \
+            '$.rgmanager_hash', '{hash}') WHERE User = {name} AND JSON_EXISTS(Priv, '$.rgmanager')"
+        );
+        self.ask(files, &record).await.map(drop)
     }
 
     /// Gives the user of the database one account for each network of its clients. A user that the data had before is

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use model::conf::services::databases::Database;
 use node::atomic_files::off_loop;
 use node::databases::entries;
-use node::databases::mariadb::{Layout, option_name};
+use node::databases::mariadb::{Layout, option, option_name};
 
 use super::history::standby_id;
 use super::session::literal;
@@ -79,6 +79,12 @@ pub(super) struct Files {
 fn omits_data(name: &str) -> bool {
     let filters = ["binlog_do_", "binlog_ignore_", "replicate_do_", "replicate_ignore_", "replicate_wild_"];
     filters.iter().any(|start| name.starts_with(start)) || ["replicate_rewrite_db", "slave_skip_errors"].contains(&name)
+}
+
+/// Whether our own file replaces the value that the option files of the node give.
+pub(super) fn is_overridden(name: &str) -> bool {
+    let is_default = DEFAULTS.lines().filter_map(option).any(|(own, _)| own == name);
+    is_default || objection(name).is_some() || ["log_error", "max_binlog_size", "relay_log_space_limit"].contains(&name)
 }
 
 /// Why a setting would break replication.

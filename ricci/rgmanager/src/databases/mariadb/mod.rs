@@ -4,10 +4,12 @@
 //! standbys confirm commits, and `history` turns GTIDs into positions.
 
 mod accounts;
+mod connection_limit;
 mod copy;
 mod files;
 mod history;
 mod maintenance;
+mod option_files;
 mod primary;
 mod session;
 mod standby;
@@ -27,9 +29,11 @@ use tokio::time::{sleep, timeout};
 
 use self::files::{Files, ServerMarker, Settings};
 use self::history::{FIRST_TERM, History};
+pub(crate) use self::option_files::OptionFiles;
 use self::primary::{Probe, WaitingCommit};
 use self::session::{LOG, Log, Row, Session, silent};
 use super::folder::{self, Folder, text};
+use super::replay_progress::ReplayProgress;
 use super::server::{ANSWER_WAIT, Context, FollowAbility, Server, ServerObservation, State};
 use super::{DriverResult, unit};
 
@@ -110,7 +114,11 @@ pub(super) struct Mariadb {
     knows_standbys: bool,
     waiting: Option<WaitingCommit>,
     has_granted: bool,
+    limit_checked: Option<Instant>,
+    progress: ReplayProgress,
     surveyed: Option<Instant>,
+    /// A variable other than `read_only` that makes the server refuse writes.
+    read_only_variable: Option<String>,
     /// The variables before any `SET GLOBAL`.
     started_with: Settings,
     /// The views that were broken when this copy was made.
@@ -206,6 +214,8 @@ impl Mariadb {
         let (settings, password) = (self.settings(ctx, &files).await, uuid::Uuid::new_v4().simple().to_string());
         let (server, defaults) = (files.server(), files.write_options(ctx, &settings)?);
         files.generate("settings.json", &serde_json::to_string(&settings).map_err(text)?)?;
+        files.note_started_options()?;
+        files.forget_connection_limit()?;
         files.generate("init.sql", &accounts::init_file(&password))?;
         files.generate("password", &password)?;
         [ServerMarker::Ready, ServerMarker::Promoted, ServerMarker::NeedsRestart]
@@ -280,7 +290,11 @@ impl Mariadb {
     async fn see(&mut self, ctx: &Context, files: &Files) -> DriverResult<ServerObservation> {
         let Log { has_term, is_writable, history, version } = self.tidy_log(files).await?;
         ctx.note_version(version);
+        if let Err(why) = self.keep_connection_free(files).await {
+            tracing::debug!("database {}: cannot adjust max_connections: {why}", ctx.job.database.name);
+        }
         self.has_source = false;
+        let mut obstacle = None;
         // The primary can itself replicate from a server outside of the cluster.
         let has_local_writes = !has_term && history.has_local_writes() && !self.has_vouched;
         let state = if !has_term {
@@ -291,6 +305,7 @@ impl Mariadb {
             }
             let stream = self.stream(files).await?;
             self.has_source = stream.is_some();
+            obstacle = self.replay_obstacle(files, stream.as_ref()).await;
             let host = stream.as_ref().filter(|stream| stream.flows()).map(|stream| stream.host());
             State::Standby {
                 position: history.position(),
@@ -302,7 +317,10 @@ impl Mariadb {
         } else {
             State::Promoting
         };
+        let read_only = if is_writable { self.read_only_variable.as_deref() } else { Some("read_only") };
         Ok(ServerObservation {
+            obstacle,
+            write_refusal: read_only.map(|name| format!("{name} is on")),
             needs_restart: files.has(ServerMarker::NeedsRestart),
             has_local_writes,
             ..ServerObservation::from(state)
@@ -428,11 +446,15 @@ impl Server for Mariadb {
         }
         self.configured = None;
         self.admit_clients(ctx, &files).await?;
+        self.follow_password(ctx, &files).await?;
         let wanted = self.settings(ctx, &files).await;
         let mut in_force: Settings = serde_json::from_str(&files.generated("settings.json")).unwrap_or_default();
         for (name, value) in &wanted {
             if in_force.get(name) != Some(value) && self.set_variable(&files, name, value).await {
                 in_force.insert(name.clone(), value.clone());
+                if name == "max_connections" {
+                    files.forget_connection_limit()?;
+                }
                 files.generate("settings.json", &serde_json::to_string(&in_force).map_err(text)?)?;
             }
         }

@@ -13,6 +13,7 @@ use super::files::{Files, ServerMarker};
 use super::session::{LOG, Log, Peer, STREAM, Stream, literal};
 use super::{Mariadb, PollDeadline, REPLAY_WAIT};
 use crate::databases::DriverResult;
+use crate::databases::replay_progress::ReplayProgress;
 use crate::databases::server::{Context, FollowAbility};
 
 /// The errors of the receiving thread: the source lacks the requested log; the account is locked.
@@ -22,9 +23,21 @@ const ACCOUNT_IS_LOCKED: u64 = 4151;
 const READER_GRACE: Duration = Duration::from_secs(1);
 const TEND_EVERY: Duration = Duration::from_secs(10);
 
+const WAITS_FOR_LOCK: &str =
+    "SELECT id FROM information_schema.processlist WHERE user = 'system user' AND state LIKE 'Waiting for % lock'";
+
 impl Mariadb {
     pub(super) async fn stream(&mut self, files: &Files) -> DriverResult<Option<Stream>> {
         self.ask(files, STREAM).await.map(Stream::read)
+    }
+
+    /// A long statement also holds up the replay, but that is no fault.
+    pub(super) async fn replay_obstacle(&mut self, files: &Files, stream: Option<&Stream>) -> Option<String> {
+        let applied = stream.map_or(0, |stream| stream.applied().offset());
+        let has_more = stream.is_some_and(|stream| stream.received().offset() > applied);
+        let is_blocked = self.progress.stalled_for(applied, has_more) > ReplayProgress::STALL_LIMIT
+            && self.ask(files, WAITS_FOR_LOCK).await.is_ok_and(|threads| !threads.is_empty());
+        is_blocked.then(|| "its replay waits for the lock of a client; see there: SHOW PROCESSLIST".into())
     }
 
     /// Stops receiving, applies the relay log and forgets the source. Returns the error if the log cannot be applied.

@@ -19,6 +19,7 @@ const USES: &str = "SELECT DISTINCT CONCAT('the plugin ', plugin_library) AS nam
 
 /// The driver sets the variables that start with one of these.
 const OWN: [&str; 5] = ["gtid_slave_pos", "read_only", "rpl_semi_sync_", "server_id", "slave_exec_mode"];
+const READ_ONLY: [&str; 3] = ["innodb_read_only", "transaction_read_only", "tx_read_only"];
 
 impl Mariadb {
     pub(super) async fn survey(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
@@ -28,10 +29,18 @@ impl Mariadb {
         self.surveyed = Some(Instant::now());
         let configured: Settings = serde_json::from_str(&files.generated("settings.json")).unwrap_or_default();
         let (mut local, mut uses) = (Vec::new(), std::collections::BTreeSet::new());
-        for row in self.ask(files, VARIABLES).await? {
+        let variables = self.ask(files, VARIABLES).await?;
+        let read_only = variables.iter().find(|row| READ_ONLY.contains(&row.text("name")) && row.text("value") == "ON");
+        self.read_only_variable = read_only.map(|row| row.text("name").to_owned());
+        for row in variables {
             let (name, value) = (row.text("name"), row.text("value"));
             if name == "ssl_cert" && !Path::new(value).starts_with(&files.run) {
                 uses.insert(format!("the certificate {value}"));
+            }
+            if name == "max_connections"
+                && row.number("value").and_then(|it| files.configured_connections(it)).is_some()
+            {
+                continue;
             }
             if row.text("is_set") != "1" {
                 self.started_with.insert(name.to_owned(), value.to_owned());

@@ -10,6 +10,8 @@ mod closed_standby;
 mod collation;
 mod files;
 mod history;
+mod read_only;
+mod readers;
 mod requirements;
 mod session;
 mod settings;
@@ -37,10 +39,12 @@ pub use self::backups::{BackupRequest, BackupWork};
 pub use self::collation::reindex;
 use self::files::{Control, Files, Postmaster, word};
 use self::history::{History, PROMOTIONS_KEPT, SourceReport};
+use self::readers::Replay;
 use self::session::{Row, Session};
 use self::settings::{ConfiguredRole, REPLICATOR};
 use self::source::{PROMOTIONS, WRITE_WAIT};
 use super::folder::{self, Folder, text};
+use super::replay_progress::ReplayProgress;
 use super::server::{ANSWER_WAIT, Context, FollowAbility, Server, ServerObservation, StandbyProgress, State};
 use super::{DriverResult, unit};
 
@@ -66,7 +70,8 @@ const LOOK: &str = "select pg_is_in_recovery(), \
         (extract(epoch from pg_last_xact_replay_timestamp()) * 1000)::bigint, \
         current_setting('synchronous_standby_names'), \
         case when not pg_is_in_recovery() then left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) end, \
-        case when pg_is_in_recovery() then pg_is_wal_replay_paused() end; \
+        case when pg_is_in_recovery() then pg_is_wal_replay_paused() end, pg_last_wal_replay_lsn(), \
+        (select setting from pg_settings where name = 'max_standby_streaming_delay'); \
     select application_name, flush_lsn, replay_lsn, (extract(epoch from replay_lag) * 1e6)::bigint \
         from pg_stat_replication where usename = 'rgmanager_replication' and state = 'streaming' order by backend_start";
 
@@ -108,6 +113,8 @@ pub(super) struct Postgresql {
     catches_up: bool,
     has_dropped_slots: bool,
     is_paused: bool,
+    progress: ReplayProgress,
+    write_refusal: Option<String>,
     tended: Option<Instant>,
     /// It ends when the next one is due.
     survey: Option<JoinHandle<()>>,
@@ -278,6 +285,8 @@ impl Postgresql {
     async fn launch(&mut self, files: &Files, options: &[&str]) -> DriverResult<()> {
         (self.is_down, self.is_hung, self.frozen, self.session) = (false, false, None, None);
         (self.closed, self.idle_since, self.has_dropped_slots) = (None, None, false);
+        self.progress = ReplayProgress::default();
+        self.write_refusal = None;
         let properties = [
             "User=postgres",
             // A fast shutdown. Sessions may be killed for lack of memory, but not the main process.
@@ -443,7 +452,9 @@ impl Postgresql {
             own.text(3).split_whitespace().any(|name| name.strip_suffix('*').is_none_or(is_configured));
         let offset = own.lsn(1).unwrap_or_default();
         self.is_paused = own.is_true(7);
-        let obstacle = self.is_paused.then(|| "its replay is paused; run there: select pg_wal_replay_resume()".into());
+        let replayed = own.lsn(8).filter(|_| own.is_true(0)).unwrap_or(offset);
+        let stall = self.watch_replay(files, Replay { received: offset, replayed, delay_ms: own.number(9) }).await?;
+        let pause = self.is_paused.then(|| "its replay is paused; run there: select pg_wal_replay_resume()".into());
         let state = match (own.is_true(0), files.part()) {
             (_, ConfiguredRole::Promoting) | (true, ConfiguredRole::Primary) => State::Promoting,
             (false, _) => {
@@ -478,7 +489,8 @@ impl Postgresql {
             needs_restart,
             last_commit: own.number(4).map(Time),
             timeline,
-            obstacle,
+            obstacle: pause.or(stall),
+            write_refusal: self.write_refusal.clone(),
             ..ServerObservation::from(state)
         })
     }
@@ -631,7 +643,7 @@ impl Server for Postgresql {
         self.ask(&files, "select pg_wal_replay_resume()").await?;
         let (mut last, mut unchanged) = (None, 0);
         loop {
-            let row = self.until(&files, REPLAY, REPLAY_WAIT, "replay its log").await?;
+            let row = self.await_replay(&files).await?;
             let (received, replayed) = (row.lsn(1), row.lsn(2));
             unchanged = if replayed == last { unchanged + 1 } else { 0 };
             // After a restart nothing counts as received. The rest can also be half a record, which is never replayed.
@@ -814,7 +826,9 @@ impl Server for Postgresql {
             slots.join(",")
         );
         self.ask(&files, &format!("{}; {create}", drop_slots(&slots))).await?;
-        self.create_accounts(ctx, &files).await
+        self.create_accounts(ctx, &files).await?;
+        self.note_write_refusal(&ctx.job.database, &files).await?;
+        self.release_rows_of_absent_standbys(&files).await
     }
 
     async fn release(&mut self, database: &Database, starts: bool) -> DriverResult<()> {

@@ -89,6 +89,26 @@ impl Session {
         self.exchange(&request).await
     }
 
+    /// Makes a replication slot keep no rows, as a standby without queries would. The slot keeps its log. `position`:
+    /// the end of the server's log.
+    pub(super) async fn release_rows(mut self, slot: &str, position: &str) -> DriverResult<()> {
+        const COPY_BOTH: u8 = b'W';
+        /// Hot standby feedback with a time and two transaction IDs with their epochs, all of them 0.
+        const FEEDBACK: &[u8; 25] = b"h\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0";
+        let mut request = BytesMut::new();
+        frontend::query(&format!("START_REPLICATION SLOT {slot} PHYSICAL {position}"), &mut request).map_err(text)?;
+        self.stream.write_all(&request).await.map_err(text)?;
+        // The library cannot parse the message that begins the stream.
+        if self.stream.read_u8().await.map_err(text)? != COPY_BOTH {
+            return Err(format!("the server does not stream from the slot {slot}"));
+        }
+        request.clear();
+        frontend::CopyData::new(&FEEDBACK[..]).map_err(text)?.write(&mut request);
+        frontend::terminate(&mut request);
+        self.stream.write_all(&request).await.map_err(text)?;
+        tokio::io::copy(&mut self.stream, &mut tokio::io::sink()).await.map(drop).map_err(text)
+    }
+
     /// Returns when an idle session receives something, which is usually its end.
     pub(super) async fn disturbed(&mut self) {
         drop(self.stream.read_buf(&mut self.received).await);

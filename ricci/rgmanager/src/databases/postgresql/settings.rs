@@ -101,6 +101,10 @@ impl Sources<'_> {
         text += &line("max_slot_wal_keep_size", format!("{}MB", self.kept_mb));
         // A rewind needs the log back to the last common checkpoint.
         text += &line("wal_keep_size", format!("{}MB", (self.kept_mb / 4).min(1024)));
+        // Otherwise a vacuum on the primary cancels long queries on a standby, such as a dump.
+        if earlier("hot_standby_feedback").is_none() {
+            text += "hot_standby_feedback = on\n";
+        }
         if earlier("wal_level").is_none_or(|level| level != "logical") {
             text += "wal_level = replica\n";
         }

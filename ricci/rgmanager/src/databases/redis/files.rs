@@ -61,7 +61,7 @@ impl Files {
     }
 
     /// Writes a file in the run folder, and returns its path.
-    fn generate(&self, name: &str, content: &str) -> DriverResult<String> {
+    pub(super) fn generate(&self, name: &str, content: &str) -> DriverResult<String> {
         atomic_files::create_folder(&self.run, 0o755).map_err(text)?;
         self.account.write(&self.run.join(name), content)?;
         Ok(word(&self.run.join(name)))

@@ -4,6 +4,7 @@
 //! of nobody, and a standby follows a primary only after `position` has shown that it loses nothing by that.
 
 mod files;
+mod limits;
 mod position;
 mod settings;
 
@@ -39,7 +40,8 @@ const POLL: Duration = Duration::from_millis(5);
 const SLOW_POLL: Duration = Duration::from_millis(200);
 
 const FREEZE: &[&str] = &["REPLICAOF", NOBODY[0], NOBODY[1]];
-const LOOK: &[&[&str]] = &[&["CONFIG", "GET", TITLE], &["INFO", "server", "persistence", "replication"]];
+const LOOK: &[&[&str]] =
+    &[&["CONFIG", "GET", TITLE], &["INFO", "server", "clients", "memory", "persistence", "replication"]];
 /// Also makes a primary refuse all writes.
 const STANDBYS_NEEDED: &str = "min-replicas-to-write";
 
@@ -339,6 +341,9 @@ impl Server for Redis {
         let info = require_log(info)?;
         ctx.note_version(info.version());
         self.update_record(&files, &info).await;
+        if let Err(why) = self.admit_standbys(ctx, &files, &info).await {
+            tracing::debug!("database {}: cannot change maxclients: {why}", ctx.job.database.name);
+        }
         let is_copy = |node: &NodeName| ctx.job.copies.values().any(|copy| copy == node);
         let state = if info.is_primary() {
             let followers = info.followers().into_iter().filter(|(node, _)| is_copy(node));
@@ -357,7 +362,13 @@ impl Server for Redis {
         };
         let refuses = info.text("aof_last_write_status") == "err";
         let write_error = refuses.then(|| "the server cannot write its append-only file".to_owned());
-        Ok(ServerObservation { needs_restart: self.needs_restart, write_error, ..ServerObservation::from(state) })
+        let write_refusal = limits::write_refusal(&info, &files);
+        Ok(ServerObservation {
+            needs_restart: self.needs_restart,
+            write_error,
+            write_refusal,
+            ..ServerObservation::from(state)
+        })
     }
 
     async fn pause(&mut self, limit: Duration) {

@@ -9,6 +9,7 @@ mod agent;
 mod as_user;
 mod backends;
 mod beyond_test;
+mod database_options;
 mod inputs;
 mod last_complete;
 mod network;
@@ -160,6 +161,7 @@ impl Trial {
             is_preceded |= !matches!(things(resource)[..], [FootprintItem::Address(_)]);
         }
         self.network(outcome).await;
+        self.database_options(outcome).await;
         outcome.add(node::atomic_files::off_loop(programs::full_folder).await);
         let unavailable = |program| sentence!("what needs {program}, because it cannot be run", program);
         outcome.add(

@@ -10,6 +10,7 @@ use model::status::{CheckCode, CheckResult, CheckSeverity, CheckState};
 use serde::{Deserialize, Serialize};
 
 use super::inputs::Inputs;
+use crate::databases::OptionFiles;
 use crate::resources::output::ports::Socket;
 
 /// Of one trial, for each state.
@@ -41,6 +42,8 @@ pub(crate) struct ServiceNeeds {
     pub(super) tcp: Vec<Socket>,
     pub(super) udp: Vec<Socket>,
     pub(super) inputs: BTreeMap<ResourceName, Inputs>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) options: Option<OptionFiles>,
     /// The ports that the owner cannot reach on this standby, and the owner's own address.
     #[serde(skip)]
     pub(super) blocked: Option<(NodeName, Vec<u16>, Option<IpAddr>)>,
@@ -70,7 +73,7 @@ impl TrialCheck {
         Self { code, state, text: text.into(), is_certain: false }
     }
 
-    pub(super) fn skipped(code: CheckCode, text: Sentence) -> Self {
+    pub(crate) fn skipped(code: CheckCode, text: Sentence) -> Self {
         Self::with(CheckState::NotChecked, code, text)
     }
 

@@ -26,7 +26,7 @@ pub(super) const DATABASES: Topic = Topic {
             .about("They apply to all copies. An empty value removes a setting.")
             .examples(&["db work_mem=64MB"]),
         long_value("setpassword", "SERVICE", SERVICE, "save the new password of the user of a database")
-            .about("Change it in PostgreSQL or MariaDB first. ccs asks for it, or reads it from its input.")
+            .about("For PostgreSQL, change it in the server first. ccs asks for it, or reads it from its input.")
             .examples(&["db"]),
         long_value("lsaccess", "SERVICE", SERVICE, "list the access rules of a PostgreSQL database").examples(&["db"]),
         long_value("setaccess", "SERVICE", SERVICE, "replace the access rules of a PostgreSQL database")
