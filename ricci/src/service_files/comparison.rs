@@ -18,6 +18,7 @@ use rgmanager::service_files::{Result, proposal};
 
 use super::context::{Context, Proposal, lock};
 use super::peer::{Listing, Question};
+use super::releases::{self, ReleaseComparison};
 
 const PROPOSAL_LIFE: Duration = Duration::from_secs(600);
 const REVIEW_LIFE: Duration = Duration::from_secs(300);
@@ -25,7 +26,7 @@ const REVIEW_LIFE: Duration = Duration::from_secs(300);
 const PATHS_PER_QUESTION: usize = 200;
 
 /// The paths that other members may compare.
-async fn open_paths(ctx: &Context, reviewed: Option<FileSet>, is_asked: bool) -> Result<FileSet> {
+pub(super) async fn open_paths(ctx: &Context, reviewed: Option<FileSet>, is_asked: bool) -> Result<FileSet> {
     if let Some(files) = reviewed {
         let is_open =
             lock(&ctx.kept.reviewed).as_ref().is_some_and(|(open, at)| *open == files && at.elapsed() < REVIEW_LIFE);
@@ -38,18 +39,19 @@ async fn open_paths(ctx: &Context, reviewed: Option<FileSet>, is_asked: bool) ->
         return Ok(kept.files);
     }
     let programs = ctx.conf.service(&ctx.name).map(Programs::of).unwrap_or_default();
-    let mut files = undeclared(ctx, Box::pin(proposal::propose(&programs, ctx.allows())).await?);
+    let (files, program_roots) = Box::pin(proposal::propose_with_programs(&programs, ctx.allows())).await?;
+    let mut files = undeclared(ctx, files);
     let proposed = ctx.replica(move |replica, ctx| {
         let disk = replica.scan(&ctx.files).unwrap_or_default();
         let linked = proposal::behind_links(&files, (&ctx.files, &disk), ctx.allows());
         files.paths.extend(linked.clone());
-        Ok(Proposal { files, linked, declared: ctx.files.clone(), at: Instant::now() })
+        Ok(Proposal { files, linked, program_roots, declared: ctx.files.clone(), at: Instant::now() })
     });
     let proposed = proposed.await?;
     Ok(lock(&ctx.kept.proposed).insert(proposed).files.clone())
 }
 
-fn is_declared(ctx: &Context, path: &str) -> bool {
+pub(super) fn is_declared(ctx: &Context, path: &str) -> bool {
     ctx.files.paths.iter().any(|root| is_within(path, root))
 }
 
@@ -118,7 +120,9 @@ pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: ScanTrigger)
     let (found, mut linked) = Box::pin(with(ctx, owner, None, occasion != ScanTrigger::Routine)).await?;
     let mut paths = those(&found, &[DifferenceKind::Settings, DifferenceKind::OfNode { differs: true }]);
     paths.retain(|path| !is_declared(ctx, path));
-    if paths.is_empty() {
+    if paths.is_empty() && ctx.status.supports(Feature::ComparedPrograms) {
+        return Box::pin(look_beyond_settings(ctx, owner, &found)).await;
+    } else if paths.is_empty() {
         return Ok(ScanResponse::Fine);
     }
     let (name, node, mut command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
@@ -136,6 +140,44 @@ pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: ScanTrigger)
         ),
         remedy: sentence!(
             "If that is intended, add the comment node-specific to the file. To have the files follow the service, run: {command}",
+            command
+        ),
+    })
+}
+
+/// `found`: the differences in the settings, none of which counts.
+async fn look_beyond_settings(
+    ctx: &Context,
+    owner: &NodeName,
+    found: &[(String, DifferenceKind)],
+) -> Result<ScanResponse> {
+    let ReleaseComparison { mut differing, mut skipped } = releases::compare(ctx, owner).await?;
+    for path in those(found, &[DifferenceKind::Comments, DifferenceKind::OfNode { differs: false }]) {
+        differing.remove(&path);
+    }
+    if differing.is_empty() {
+        let details = those(found, &[DifferenceKind::Details]);
+        skipped.extend((!details.is_empty()).then(|| {
+            let files = file_list(&details);
+            sentence!("whether it matters that keys, binary contents or rights differ in {files}", files)
+        }));
+        return Ok(ScanResponse::Compared { skipped });
+    }
+    let roots = BTreeSet::from_iter(differing.values().cloned());
+    let mut command = sync_command(&ctx.name, owner);
+    command.extend(
+        write_paths(&(&ctx.files.paths | &roots)).map(|paths| format!(" paths=proposed,{}", shell_word(&paths))),
+    );
+    Ok(ScanResponse::Problem {
+        cause: sentence!(
+            "{node} has other program files for {name} than {owner}: {files}",
+            node = ctx.me,
+            name = ctx.name.bare(),
+            owner,
+            files = file_list(&Vec::from_iter(differing.into_keys()))
+        ),
+        remedy: sentence!(
+            "Install the same release on both nodes. A small folder without data can follow the service instead: {command}",
             command
         ),
     })

@@ -16,6 +16,7 @@ use node::corosync::addresses::Addresses;
 use rgmanager::service_files::Result;
 use rgmanager::service_files::edits::Edits;
 use rgmanager::service_files::normalize::NodeNames;
+use rgmanager::service_files::programs::ProgramScanner;
 use rgmanager::service_files::replica::Replica;
 use rgmanager::service_files::scan::Scanner;
 use rgmanager::service_files::store::Store;
@@ -57,6 +58,8 @@ pub(super) struct Proposal {
     pub(super) files: FileSet,
     /// Those of them to which only links lead.
     pub(super) linked: BTreeSet<String>,
+    /// Only their programs are compared.
+    pub(super) program_roots: BTreeSet<String>,
     /// The declaration at that time.
     pub(super) declared: FileSet,
     pub(super) at: Instant,
@@ -69,6 +72,7 @@ pub(super) struct ServiceCache {
     replica: Mutex<Option<Replica>>,
     /// For paths that are not declared.
     scanner: Mutex<Scanner>,
+    pub(super) programs: Mutex<ProgramScanner>,
     pub(super) proposed: Mutex<Option<Proposal>>,
     /// A manager has allowed the members to compare these paths.
     pub(super) reviewed: Mutex<Option<(FileSet, Instant)>>,

@@ -59,7 +59,7 @@ async fn by_role(app: &Arc<App>, ScanRequest { service, occasion }: ScanRequest)
             return Ok(seen);
         }
         let rest = Box::pin(comparison::look(ctx, owner, occasion)).await;
-        memory.compared = (rest == Ok(ScanResponse::Fine)).then(Instant::now);
+        memory.compared = matches!(rest, Ok(ScanResponse::Fine | ScanResponse::Compared { .. })).then(Instant::now);
         return rest;
     }
     let seen = Box::pin(owner::look(ctx, &mut memory, occasion)).await;

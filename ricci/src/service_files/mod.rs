@@ -12,6 +12,7 @@ mod owner;
 mod packing;
 mod peer;
 mod peer_answers;
+mod releases;
 mod reviews;
 mod standby;
 mod steps;

@@ -44,6 +44,8 @@ pub(super) enum Question {
     Listing { reviewed: Option<FileSet>, is_asked: bool },
     /// → a `ContentSummary` for each path.
     Meanings { reviewed: Option<FileSet>, paths: Vec<String>, names: BTreeSet<String> },
+    /// → `Release`.
+    Release,
     /// The service is about to move → `ScanResponse`, when the standby has looked.
     Follow,
     /// There is a new version → the same.

@@ -20,7 +20,7 @@ use serde::Serialize;
 
 use super::context::{Context, STATUS_LIFE};
 use super::peer::{Envelope, Offer, PROOF_HEADER, Question, TOPIC};
-use super::{comparison, daemon_socket};
+use super::{comparison, daemon_socket, releases};
 use crate::app::App;
 use crate::cluster::peers::{Confirmation, PeerCall, check_proof};
 use crate::http::problem::ApiError;
@@ -82,6 +82,7 @@ async fn answer(
         }
         Question::Listing { reviewed, is_asked } => json(comparison::listing(ctx, reviewed, is_asked).await),
         Question::Meanings { reviewed, paths, names } => json(comparison::meanings(ctx, reviewed, paths, &names).await),
+        Question::Release => json(Box::pin(releases::of_owner(ctx)).await),
         Question::Fetch => {
             json(Ok(daemon_socket::look(app, ScanRequest { service, occasion: ScanTrigger::Routine }).await))
         }

@@ -93,6 +93,8 @@ pub enum Feature {
     StartGuards,
     /// `files` of a service, and the comparison of files between the nodes.
     ServiceFiles,
+    /// The comparison of files covers programs, and reports what it has skipped.
+    ComparedPrograms,
     /// `<probe>`, and client checks without an address.
     ProbePort,
     /// `work_interruption` of `<totem>`.
@@ -188,6 +190,7 @@ impl Feature {
             | Self::ServiceFiles
             | Self::Deployments
             | Self::VolumeStore => 11,
+            Self::ComparedPrograms => 12,
             Self::ClusterStop | Self::CleanLeaves | Self::ExpectedGuests => 12,
             Self::DataIdentity | Self::MergedHalves | Self::RecoveryPauses | Self::WithoutFencing => 12,
         }

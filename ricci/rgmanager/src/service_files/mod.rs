@@ -3,13 +3,14 @@
 //!
 //! `version`, `normalize`, `edits` and `rules` are pure. `proposal` finds the paths of a server with `packages`. `scan`
 //! reads them, `replace` opens them without following a link, and `store` keeps contents and versions. `replica` joins
-//! these for one service on one node.
+//! these for one service on one node. `programs` lists a release that no package has installed, only for a comparison.
 
 mod accounts;
 pub mod change;
 pub mod edits;
 pub mod normalize;
 pub mod packages;
+pub mod programs;
 pub mod proposal;
 mod replace;
 pub mod replica;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::version::Digest;
 
 /// A file with this word differs on purpose.
-const MARK: &str = "node-specific";
+pub(super) const MARK: &str = "node-specific";
 /// Packages generate these with other secrets on each node.
 const GENERATED: [&str; 3] = ["*.key", "*.secret", "/etc/mysql/debian.cnf"];
 /// The same for lines in the settings of OpenLDAP.

@@ -25,6 +25,10 @@ const OF_OTHERS: &str = "alternatives apache2 apm apparmor apparmor.d apt avahi 
     sysctl.d systemd tmpfiles.d udev ufw xinetd.d dhcp/dhclient-enter-hooks.d dhcp/dhclient-exit-hooks.d";
 /// Where administrators install files.
 const LOCAL: [&str; 3] = ["/etc/", "/opt/", "/usr/local/"];
+/// Each folder in one of these belongs to one application.
+const APPLICATIONS: [&str; 4] = ["/opt/", "/srv/", "/usr/local/", "/var/www/"];
+/// Folders of `/usr/local` that all applications share.
+const SHARED: [&str; 7] = ["bin", "etc", "lib", "libexec", "sbin", "share", "var"];
 /// Endings of the files that a server writes.
 const OUTPUT: [&str; 9] = ["log", ".pid", ".sock", ".lock", ".out", ".db", ".sqlite", ".sqlite3", ".state"];
 
@@ -50,6 +54,13 @@ pub(super) fn named_paths(text: &str) -> Vec<String> {
 
 fn is_of_others(path: &str) -> bool {
     OF_OTHERS.split(' ').any(|folder| path.strip_prefix("/etc/").is_some_and(|rest| is_within(rest, folder)))
+}
+
+/// `/opt/shop` for `/opt/shop/bin/server`.
+fn application_of(path: &str) -> Option<String> {
+    let (parent, rest) = APPLICATIONS.iter().find_map(|parent| Some((parent, path.strip_prefix(parent)?)))?;
+    let name = rest.split_once('/')?.0;
+    (!SHARED.contains(&name)).then(|| format!("{parent}{name}"))
 }
 
 impl UnitHints {
@@ -94,6 +105,20 @@ impl UnitHints {
             found.extend(["", ".conf", ".d"].map(|ending| format!("{folder}/{name}{ending}")));
         }
         found
+    }
+
+    /// The working directories, the programs that no package has, and the folders of their applications. A link
+    /// counts with its target.
+    fn program_roots(&self) -> BTreeSet<String> {
+        let is_local = |path: &String| APPLICATIONS.iter().chain(&["/home/"]).any(|folder| path.starts_with(folder));
+        let folders = self.folders.iter().map(|(folder, _)| folder.trim_start_matches(['!', '-']).to_owned());
+        let mut roots = BTreeSet::from_iter(folders.filter(|folder| is_plain(folder)).filter(is_local));
+        let named = self.named.iter().filter(|path| is_local(path) && Path::new(path).is_file());
+        roots.extend(named.cloned());
+        let targets = roots.iter().filter_map(|path| Path::new(path).canonicalize().ok()?.to_str().map(str::to_owned));
+        roots.extend(Vec::from_iter(targets.filter(is_local)));
+        roots.extend(Vec::from_iter(roots.iter().filter_map(|path| application_of(path))));
+        roots
     }
 
     fn paths(mut self, is_allowed: impl Fn(&str) -> bool) -> BTreeSet<String> {
@@ -175,6 +200,15 @@ pub fn behind_links(
 }
 
 pub async fn propose(programs: &Programs, is_allowed: impl Fn(&str) -> bool + Send + 'static) -> Result<FileSet> {
+    Ok(Box::pin(propose_with_programs(programs, is_allowed)).await?.0)
+}
+
+/// Also returns where the release of the server is, unless packages have installed it. One of these roots can be within
+/// another, so that the program itself is compared even if its folder is too large.
+pub async fn propose_with_programs(
+    programs: &Programs,
+    is_allowed: impl Fn(&str) -> bool + Send + 'static,
+) -> Result<(FileSet, BTreeSet<String>)> {
     let (mut clues, bus) = (UnitHints::default(), &mut Bus::default());
     for name in programs.units.iter().filter(|name| systemd::is_running() && !is_needed_by_node(name)) {
         let server = Box::pin(Server::read(bus, name)).await.map_err(|error| cannot_read(name, error))?;
@@ -184,5 +218,10 @@ pub async fn propose(programs: &Programs, is_allowed: impl Fn(&str) -> bool + Se
     }
     clues.packaged.extend(programs.files.iter().cloned());
     clues.named.extend(programs.files.iter().cloned());
-    Ok(FileSet { paths: off_loop(move || clues.paths(is_allowed)).await, ..FileSet::default() })
+    let find = move || {
+        // The storage of a service moves with it, and the files of another service are compared for that one.
+        let roots = clues.program_roots().into_iter().filter(|root| is_allowed(root)).take(PATHS_MAX).collect();
+        (FileSet { paths: clues.paths(is_allowed), ..FileSet::default() }, roots)
+    };
+    Ok(off_loop(find).await)
 }

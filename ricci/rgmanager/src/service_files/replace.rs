@@ -55,7 +55,7 @@ pub(super) fn entry(root: &Path, path: &str, accounts: &mut Accounts) -> Result<
 }
 
 impl FolderEntry<'_> {
-    fn name(&self) -> &str {
+    pub(super) fn name(&self) -> &str {
         self.path.rsplit('/').next().unwrap_or_default()
     }
 
@@ -70,9 +70,13 @@ impl FolderEntry<'_> {
         }
     }
 
+    pub(super) fn open(&self) -> io::Result<File> {
+        Ok(File::from(fs::openat(self.folder, self.name(), READ, Mode::empty())?))
+    }
+
     fn read(&self) -> io::Result<Vec<u8>> {
-        let (file, mut bytes) = (File::from(fs::openat(self.folder, self.name(), READ, Mode::empty())?), Vec::new());
-        file.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
+        let mut bytes = Vec::new();
+        self.open()?.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
         Ok(bytes)
     }
 

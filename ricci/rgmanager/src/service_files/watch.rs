@@ -68,6 +68,10 @@ pub struct ScanRequest {
 #[serde(rename_all = "kebab-case")]
 pub enum ScanResponse {
     Fine,
+    /// The same after a comparison with the owner. Each text says what was skipped, and why.
+    Compared {
+        skipped: Vec<Sentence>,
+    },
     /// The service is changing. The last problem stays.
     Later,
     /// The same for its files, which are copied as soon as they rest.
@@ -87,13 +91,15 @@ struct WatchedService {
     /// `clustat --try` waits.
     is_asked: bool,
     fault: Option<PendingAlarm>,
+    /// By the last comparison.
+    skipped: Vec<Sentence>,
 }
 
 struct PendingAlarm {
     alarm: Alarm,
     shown_from: Instant,
-    /// The look has failed, so the alarm says nothing about the files.
-    is_unchecked: bool,
+    /// Why the look has failed. The alarm then says nothing about the files.
+    unchecked: Option<Sentence>,
     /// The looks had no result before it was shown. It is shown only when a look finds it again.
     is_suspended: bool,
 }
@@ -121,7 +127,7 @@ impl FileWatch {
             let known = before.remove(&service.name).filter(|known| known.is_declared == is_declared);
             services.insert(
                 service.name.clone(),
-                known.unwrap_or(WatchedService { is_declared, due, is_asked: false, fault: None }),
+                known.unwrap_or(WatchedService { is_declared, due, is_asked: false, fault: None, skipped: Vec::new() }),
             );
         }
     }
@@ -139,6 +145,16 @@ impl FileWatch {
             if let Some(look) = look {
                 drop(tokio::time::timeout(TRY_LIMIT, look).await);
             }
+        }
+    }
+
+    /// What the comparison with the owner has left out. A look that has failed counts before its alarm is shown.
+    pub(crate) fn not_checked(&self, service: &ServiceName) -> Vec<Sentence> {
+        let services = lock(&self.services);
+        let Some(watched) = services.get(service) else { return Vec::new() };
+        match watched.fault.as_ref().and_then(|fault| fault.unchecked.as_ref()) {
+            Some(why) => vec![sentence!("the files of {name}, because {why}", name = service.bare(), why)],
+            None => watched.skipped.clone(),
         }
     }
 
@@ -197,17 +213,21 @@ impl FileWatch {
             },
         );
         let grace = if *occasion == ScanTrigger::Routine { GRACE } else { Duration::ZERO };
-        let is_unchecked = matches!(seen, ScanResponse::Unchecked(_));
+        let unchecked = if let ScanResponse::Unchecked(why) = &seen { Some(why.clone()) } else { None };
         let (cause, remedy, grace) = match seen {
             // These answers can last as long as the service has no owner.
             ScanResponse::Later | ScanResponse::Editing => {
-                watched.fault.take_if(|fault| fault.is_unchecked);
+                watched.fault.take_if(|fault| fault.unchecked.is_some());
                 if let Some(fault) = &mut watched.fault {
                     fault.is_suspended |= now < fault.shown_from;
                 }
                 return;
             }
             ScanResponse::Fine => return watched.fault = None,
+            ScanResponse::Compared { skipped } => {
+                watched.skipped = skipped;
+                return watched.fault = None;
+            }
             ScanResponse::Problem { cause, remedy } => (cause, remedy, grace),
             ScanResponse::Unchecked(why) => (
                 sentence!("The files of {name} are not compared or copied: {why}", name = service.bare(), why),
@@ -219,7 +239,7 @@ impl FileWatch {
             watched.fault.take().map_or((self.clock.now(), now + grace), |fault| (fault.alarm.since, fault.shown_from));
         let alarm = Alarm { service: Some(service.clone()), ..Alarm::new(AlarmKind::Files, cause, remedy, since) };
         watched.fault =
-            Some(PendingAlarm { alarm, shown_from: shown.min(now + grace), is_unchecked, is_suspended: false });
+            Some(PendingAlarm { alarm, shown_from: shown.min(now + grace), unchecked, is_suspended: false });
     }
 
     fn shown_alarms(&self, now: Instant) -> Vec<Alarm> {
@@ -248,7 +268,8 @@ mod tests {
     fn shown_after(looks: &str) -> String {
         let watch = FileWatch::new(Path::new("unused"), Clock::start(), mpsc::channel(1).0);
         let look = ScanRequest { service: ServiceName::parse("web"), occasion: ScanTrigger::Routine };
-        let watched = WatchedService { is_declared: true, due: None, is_asked: false, fault: None };
+        let watched =
+            WatchedService { is_declared: true, due: None, is_asked: false, fault: None, skipped: Vec::new() };
         lock(&watch.services).insert(look.service.clone(), watched);
         let text = || sentence!("their test has no result");
         let mut now = Instant::now();
