@@ -12,7 +12,7 @@ use model::control_socket::{Reply, SocketRequest};
 use model::ids::{NodeId, NodeName, RequestId, ResourceName, Time};
 use model::status::failure_watch::{Source, Watch};
 use model::status::{
-    ApplicationFault, ApplicationStatus, ClusterStatus, Command, CopyStatus, DatabaseStatus, Failure,
+    ApplicationFault, ApplicationStatus, ClusterStatus, Command, CopyFigures, CopyStatus, DatabaseStatus, Failure,
     FenceConfirmationKind, FenceOutcome, FenceProof, FenceVerdict, FencingStatus, FencingStep, FolderCopy,
     FolderReport, FolderStatus, NodeFault, NodeReadiness, Phase, ReadyState, RequestStatus, ResourceState,
     ResourceStatus, TargetStatus,
@@ -279,8 +279,9 @@ fn full_status() -> ClusterStatus {
     });
     service.checks = vec![serde_json::from_value(check).unwrap()];
     service.keeps_failing = true;
+    let figures = CopyFigures { write_refusal: Some("read_only is on".into()), ..CopyFigures::default() };
     service.database = Some(Box::new(DatabaseStatus {
-        copies: vec![CopyStatus::default()],
+        copies: vec![CopyStatus { figures, ..CopyStatus::default() }],
         can_start_empty: true,
         irreplaceable: vec![name("node1")],
         ..Default::default()

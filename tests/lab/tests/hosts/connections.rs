@@ -6,6 +6,7 @@ use lab::database::{
     DatabaseCluster, Dialect, MARIADB, PASSWORD, POSTGRESQL, postgresql_login, postgresql_program, query,
 };
 use lab::{BackgroundCommand, Endpoint, wait_for};
+use model::status::CopyRole;
 
 use crate::advice::{SOON, sh, shows};
 use crate::redis::REDIS;
@@ -170,7 +171,12 @@ fn replication_with_a_full_pool(dialect: Dialect, limit: &str, statement: &str, 
     };
     wait_full()?;
     db.sh(primary, &format!("clusvcadm --standby node{standby}"))?;
-    db.wait(primary, "the standby to stop", |status| (!status.copies[standby - 1].can_take_over).then_some(()))?;
+    db.wait(primary, "the standby to stop", |status| {
+        let copy = &status.copies[standby - 1];
+        (copy.role == CopyRole::Stopped && copy.lag_us.is_none()).then_some(())
+    })?;
+    // The pool takes the connections of the standby.
+    wait_full()?;
     db.sh(primary, &format!("clusvcadm --unstandby node{standby}"))?;
     ensure!(db.healthy()? == primary, "a full pool has moved the primary");
     db.switch_over(standby)?;
