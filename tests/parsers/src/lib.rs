@@ -5,6 +5,7 @@
 
 mod answers;
 mod certificate;
+mod cluster_archive;
 mod compose;
 mod conf;
 mod crm;
@@ -41,7 +42,7 @@ pub struct Parser {
 }
 
 /// All parsers.
-pub const PARSERS: [Parser; 20] = [
+pub const PARSERS: [Parser; 21] = [
     Parser {
         name: "cluster-conf",
         check: conf::check,
@@ -176,6 +177,13 @@ pub const PARSERS: [Parser; 20] = [
         samples: witness::samples,
         large: witness::large,
         sources: &["shared/management/src/setup/witness.rs"],
+    },
+    Parser {
+        name: "cluster-archive",
+        check: cluster_archive::check,
+        samples: cluster_archive::samples,
+        large: cluster_archive::large,
+        sources: &["ricci/commands/src/ccs/rebuild/archive"],
     },
     Parser {
         name: "server-certificate",
