@@ -22,7 +22,9 @@ use rgmanager::service_files::scan::Scanner;
 use rgmanager::service_files::store::Store;
 use rgmanager::service_files::version::{Tree, Version};
 
+use super::fallback::FailedFiles;
 use super::reviews::Reviews;
+use super::served::LoadedVersion;
 use crate::app::App;
 use crate::cluster::peers::places;
 
@@ -50,6 +52,10 @@ pub(super) struct ScanHistory {
     pub(super) expected: Option<(FileSet, Instant)>,
     /// A task has chosen this version, and is about to give it to the owner.
     pub(super) chosen: Option<(Arc<Version>, Instant)>,
+    /// Only on the owner.
+    pub(super) loaded: Option<LoadedVersion>,
+    /// Until the service is stable again.
+    pub(super) failed: Option<FailedFiles>,
 }
 
 /// The paths that are compared although they are not declared.

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use model::ids::NodeName;
 use rgmanager::service_files::Result;
 use rgmanager::service_files::store::Store;
 use rgmanager::service_files::watch::{ScanRequest, ScanResponse, ScanTrigger, socket_beside};
 
-use super::context::{Context, STATUS_LIFE};
-use super::{comparison, owner, standby};
+use super::context::{Context, STATUS_LIFE, ScanHistory};
+use super::{comparison, fallback, owner, standby};
 use crate::app::App;
 use crate::daemon_requests;
 
@@ -41,6 +42,17 @@ async fn by_role(app: &Arc<App>, ScanRequest { service, occasion }: ScanRequest)
     let ctx = &Context::new(app, &service, if occasion == ScanTrigger::Routine { STATUS_LIFE } else { Duration::ZERO })
         .await?;
     memory.expected.take_if(|(files, since)| *files == ctx.files || since.elapsed() > EXPECTED_LIFE);
+    match occasion {
+        ScanTrigger::FailedStart { mark, had_served } => {
+            Box::pin(ctx.store.undo()).await?;
+            return Box::pin(fallback::after_failed_start(ctx, &mut memory, mark, had_served)).await;
+        }
+        ScanTrigger::Retry { mark } => {
+            Box::pin(ctx.store.undo()).await?;
+            return Box::pin(fallback::before_start(ctx, &memory, mark)).await;
+        }
+        ScanTrigger::Routine | ScanTrigger::Asked | ScanTrigger::Move => {}
+    }
     let Some(owner) = ctx.owner().filter(|owner| ctx.is_member(owner) && memory.expected.is_none()) else {
         return Ok(if ctx.shown().is_some_and(|service| service.is_enabled()) {
             ScanResponse::Later
@@ -52,18 +64,35 @@ async fn by_role(app: &Arc<App>, ScanRequest { service, occasion }: ScanRequest)
         return Box::pin(comparison::look(ctx, owner, occasion)).await;
     }
     Box::pin(ctx.store.undo()).await?;
-    if *owner != ctx.me {
-        let seen = Box::pin(standby::look(ctx, &mut memory, owner, occasion)).await?;
-        let is_due = occasion == ScanTrigger::Asked || memory.compared.is_none_or(|at| at.elapsed() > COMPARE_EVERY);
-        if seen != ScanResponse::Fine || occasion == ScanTrigger::Move || !is_due {
-            return Ok(seen);
-        }
-        let rest = Box::pin(comparison::look(ctx, owner, occasion)).await;
-        memory.compared = matches!(rest, Ok(ScanResponse::Fine | ScanResponse::Compared { .. })).then(Instant::now);
-        return rest;
-    }
-    let seen = Box::pin(owner::look(ctx, &mut memory, occasion)).await;
+    Box::pin(fallback::settle(ctx, &mut memory)).await?;
+    let seen = if *owner == ctx.me {
+        Box::pin(owner::look(ctx, &mut memory, occasion)).await
+    } else {
+        Box::pin(as_standby(ctx, &mut memory, owner, occasion)).await
+    };
+    let reverted = ctx.replica(fallback::problem).await?;
     drop(memory);
-    let of_standbys = if occasion == ScanTrigger::Move { owner::hand_over(ctx).await } else { ScanResponse::Fine };
-    if seen == Ok(ScanResponse::Fine) { Ok(of_standbys) } else { seen }
+    let is_hand_over = *owner == ctx.me && occasion == ScanTrigger::Move;
+    let of_standbys = if is_hand_over { owner::hand_over(ctx).await } else { ScanResponse::Fine };
+    match seen? {
+        ScanResponse::Fine if of_standbys != ScanResponse::Fine => Ok(of_standbys),
+        fine @ (ScanResponse::Fine | ScanResponse::Compared { .. }) => Ok(reverted.unwrap_or(fine)),
+        other => Ok(other),
+    }
+}
+
+async fn as_standby(
+    ctx: &Context,
+    memory: &mut ScanHistory,
+    owner: &NodeName,
+    occasion: ScanTrigger,
+) -> Result<ScanResponse> {
+    let seen = Box::pin(standby::look(ctx, memory, owner, occasion)).await?;
+    let is_due = occasion == ScanTrigger::Asked || memory.compared.is_none_or(|at| at.elapsed() > COMPARE_EVERY);
+    if seen != ScanResponse::Fine || occasion == ScanTrigger::Move || !is_due {
+        return Ok(seen);
+    }
+    let rest = Box::pin(comparison::look(ctx, owner, occasion)).await;
+    memory.compared = matches!(rest, Ok(ScanResponse::Fine | ScanResponse::Compared { .. })).then(Instant::now);
+    rest
 }

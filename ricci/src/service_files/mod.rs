@@ -3,17 +3,20 @@
 //! rgmanager asks for each look (`daemon_socket`): the `owner` records versions, and a `standby` fetches them from its
 //! `peer`. `comparison` serves files that are not declared, and `steps` the calls of luci and `ccs`. `context` is what
 //! they share. `packing` reads and writes the files for the archive of a cluster.
+//! they share. Both note which versions have `served`, for the `fallback` after a failed start.
 
 mod comparison;
 mod conflicts;
 mod context;
 mod daemon_socket;
+mod fallback;
 mod owner;
 mod packing;
 mod peer;
 mod peer_answers;
 mod releases;
 mod reviews;
+mod served;
 mod standby;
 mod steps;
 

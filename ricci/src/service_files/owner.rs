@@ -23,6 +23,7 @@ use rgmanager::service_files::watch::{ScanResponse, ScanTrigger};
 use super::conflicts::{of_conflict, of_held};
 use super::context::{Context, ScanHistory, lock};
 use super::peer::Question;
+use super::served;
 
 const RETEST: Duration = Duration::from_secs(30);
 /// The ricci of a node that has just joined may still be starting.
@@ -41,7 +42,11 @@ pub(super) async fn look(ctx: &Context, memory: &mut ScanHistory, occasion: Scan
     // A new version deletes the contents that only the offered one had.
     memory.offered = None;
     let (missed, has_conflict) = ctx.replica(unsettled).await?;
-    let seen = look_at_edits(ctx, memory, occasion, has_conflict).await?;
+    let mut seen = look_at_edits(ctx, memory, occasion, has_conflict).await?;
+    let of_servers = Box::pin(served::observe(ctx, memory)).await?;
+    if seen == ScanResponse::Fine {
+        seen = of_servers;
+    }
     Ok(if matches!(seen, ScanResponse::Problem { .. }) || missed == ScanResponse::Fine { seen } else { missed })
 }
 
@@ -166,6 +171,7 @@ async fn record(ctx: &Context, memory: &mut ScanHistory, candidate: Candidate, o
         return Err(why);
     }
     obstacle(&ctx.renewed().await?, occasion).map_or(Ok(()), Err)?;
+    Box::pin(served::failed_reload(ctx)).await?.map_or(Ok(()), Err)?;
     let record = ctx.replica(move |replica, ctx| {
         let latest = replica.scan(&ctx.files)?;
         let untested = changed(&latest, &disk);

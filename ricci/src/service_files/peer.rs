@@ -11,6 +11,7 @@ use model::ids::{NodeName, ServiceName};
 use model::sentence;
 use reqwest::StatusCode;
 use rgmanager::service_files::Result;
+use rgmanager::service_files::served::ServedVersion;
 use rgmanager::service_files::version::{BYTES_MAX, Tree, Version};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -38,6 +39,8 @@ pub(crate) struct Envelope {
 pub(super) enum Question {
     /// → `Offer`.
     Offer { known: Option<String> },
+    /// → the `Version`. Only for one that an offer lists as served, which earlier releases never do.
+    Version { id: String },
     /// → the contents at these places of the version's tree, in Base64.
     Contents { id: String, places: Vec<usize> },
     /// → `Listing`, of the paths in a review or else of the proposed ones.
@@ -60,6 +63,8 @@ pub(super) struct Offer {
     pub(super) version: Option<Arc<Version>>,
     pub(super) names: BTreeSet<String>,
     pub(super) packages: BTreeMap<String, String>,
+    #[serde(default)]
+    pub(super) served: Vec<ServedVersion>,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -77,6 +77,7 @@ async fn answer(
     call.keep_connection();
     Ok(match question {
         Question::Offer { known } => json(ctx.replica(move |replica, ctx| Ok(offer(replica, ctx, known))).await),
+        Question::Version { id } => json(ctx.replica(move |replica, _| replica.version(&id)).await),
         Question::Contents { id, places } => {
             json(ctx.replica(move |replica, ctx| contents(replica, ctx, &id, &places)).await)
         }
@@ -101,6 +102,7 @@ fn offer(replica: &Replica, ctx: &Context, known: Option<String>) -> Offer {
         id,
         names: ctx.own_names(),
         packages: Packages::read().versions(&ctx.files),
+        served: replica.served(),
     }
 }
 

@@ -24,6 +24,7 @@ use rgmanager::service_files::watch::{ScanResponse, ScanTrigger};
 use super::conflicts::{of_conflict, of_held};
 use super::context::{Context, ScanHistory, lock};
 use super::peer::{Offer, Question};
+use super::served;
 
 /// Each attempt puts the files in place for the time of their test.
 const RETRY: Duration = Duration::from_secs(60);
@@ -43,17 +44,24 @@ pub(super) async fn fetch(
             return Err(sentence!("{node} has other paths in its cluster.conf", node));
         }
         let wanted = Arc::clone(&version);
-        let missing = ctx.replica(move |replica, _| {
+        ctx.replica(move |replica, _| {
             replica.prune(Some(&wanted));
-            Ok(replica.missing(&wanted))
-        });
-        let question = Question::Contents { id: version.id().to_owned(), places: missing.await? };
-        let (texts, store): (Vec<String>, _) = (ctx.ask(node, question).await?, ctx.store.clone());
-        // A content that is damaged is missed when it is needed.
-        off_loop(move || store.add(&texts.iter().flat_map(|text| STANDARD.decode(text)).collect::<Vec<_>>())).await?;
+            Ok(())
+        })
+        .await?;
+        Box::pin(fetch_contents(ctx, node, &version)).await?;
         memory.offered = Some(version);
     }
     Ok(memory.offered.clone().filter(|_| offer.id.is_some()).map(|version| (version, offer)))
+}
+
+pub(super) async fn fetch_contents(ctx: &Context, node: &NodeName, version: &Arc<Version>) -> Result<()> {
+    let wanted = Arc::clone(version);
+    let places = ctx.replica(move |replica, _| Ok(replica.missing(&wanted))).await?;
+    let texts: Vec<String> = ctx.ask(node, Question::Contents { id: version.id().to_owned(), places }).await?;
+    let store = ctx.store.clone();
+    // A content that is damaged is missed when it is needed.
+    off_loop(move || store.add(&texts.iter().flat_map(|text| STANDARD.decode(text)).collect::<Vec<_>>())).await
 }
 
 /// `adopts`: the version becomes the current one; otherwise its files count as edits.
@@ -151,6 +159,7 @@ pub(super) async fn look(
         },
     )
     .await?;
+    Box::pin(served::follow(ctx, owner, offer.served)).await?;
     let (name, node, command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
     Ok(match taken {
         Err(why) if plan.take.is_empty() => ScanResponse::Unchecked(why),

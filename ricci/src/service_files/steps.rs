@@ -154,6 +154,7 @@ async fn record(ctx: &Context, offers: Vec<Offer>) -> Result<Sentence> {
     let version = ctx.replica(move |replica, ctx| {
         let disk = replica.scan(&ctx.files)?;
         let version = replica.record(&ctx.files, disk, &others, clock::now())?;
+        replica.forget_fallback()?;
         replica.settle().map(|()| version)
     });
     let version = version.await?;
@@ -202,6 +203,7 @@ async fn take(ctx: &Context, memory: &mut ScanHistory, from: &NodeName, also: BT
     let taken = standby::take(ctx, taking, true).await;
     taken.map_err(|why| sentence!("{node} has not taken the new files: {why}", node = ctx.me, why))?;
     ctx.replica(move |replica, _| replica.leave_unsettled(&version, offer.names, false)).await?;
+    ctx.replica(|replica, _| replica.forget_fallback()).await?;
     Ok(with_written(ctx, result, &written))
 }
 

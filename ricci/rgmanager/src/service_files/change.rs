@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use model::sentence;
 use model::sentence::Sentence;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::accounts::{Accounts, GROUPS, USERS};
 use super::replace::{self, FolderEntry};
 use super::scan::is_changing;
-use super::store::Store;
+use super::store::{StartMark, Store};
 use super::version::FileEntry;
 use super::{Result, cannot_write, random};
 use crate::resources::systemd;
@@ -74,8 +74,13 @@ impl FileChange {
 
 impl Store {
     /// Read before the node makes sure that it may change the files.
-    pub fn last_start(&self) -> Vec<u8> {
-        fs::read(&self.start_mark).unwrap_or_default()
+    pub fn last_start(&self) -> StartMark {
+        fs::read_to_string(&self.start_mark).ok().and_then(|text| text.parse().ok()).map(StartMark).unwrap_or_default()
+    }
+
+    /// When the last resource of the service began to start on this node.
+    pub fn last_start_time(&self) -> Option<SystemTime> {
+        fs::metadata(&self.start_mark).ok()?.modified().ok()
     }
 
     /// Ends a change that is under way, at its next file.

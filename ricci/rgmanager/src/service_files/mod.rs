@@ -4,10 +4,13 @@
 //! `version`, `normalize`, `edits` and `rules` are pure. `proposal` finds the paths of a server with `packages`. `scan`
 //! reads them, `replace` opens them without following a link, and `store` keeps contents and versions. `replica` joins
 //! these for one service on one node. `programs` lists a release that no package has installed, only for a comparison.
+//! After `failed_starts`, its `fallback` goes back to a version that has `served`.
 
 mod accounts;
 pub mod change;
 pub mod edits;
+pub(crate) mod failed_starts;
+pub mod fallback;
 pub mod normalize;
 pub mod packages;
 pub mod programs;
@@ -16,6 +19,7 @@ mod replace;
 pub mod replica;
 pub mod rules;
 pub mod scan;
+pub mod served;
 pub mod store;
 #[cfg(test)]
 mod tests;

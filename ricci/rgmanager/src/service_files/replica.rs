@@ -10,9 +10,11 @@ use model::sentence;
 use serde::{Deserialize, Serialize};
 
 use super::change::{FileChange, STATE};
+use super::fallback::Fallback;
 use super::normalize::NodeNames;
 use super::rules::{self, DifferenceKind, Plan};
 use super::scan::{Scanner, meaning_of};
+use super::served::ServedVersion;
 use super::store::{CONTENTS, Store, VERSIONS};
 use super::version::{ANCESTORS_MAX, Digest, FileEntry, Tree, Version, changed, copy_entries};
 use super::{Result, random};
@@ -22,16 +24,21 @@ const KEPT: usize = 10;
 const CHANGED_LISTED: usize = 100;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-struct State {
-    current: Option<Arc<Version>>,
+pub(super) struct State {
+    pub(super) current: Option<Arc<Version>>,
     /// The files of this node when it got that version. Those that name a node differ from it.
-    own: Arc<Tree>,
+    pub(super) own: Arc<Tree>,
     /// Newest first.
-    kept: Vec<FileVersion>,
+    pub(super) kept: Vec<FileVersion>,
     /// The last completed change.
-    change: u64,
+    pub(super) change: u64,
     /// What this node has left open as a standby. Becoming the owner does not settle it.
-    open: Option<UnappliedVersion>,
+    pub(super) open: Option<UnappliedVersion>,
+    /// Newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) served: Vec<ServedVersion>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) fallback: Option<Fallback>,
 }
 
 /// A version that a standby has not taken, or not all of it.
@@ -46,10 +53,10 @@ pub struct UnappliedVersion {
 
 #[derive(Debug)]
 pub struct Replica {
-    store: Store,
-    node: NodeName,
-    scanner: Scanner,
-    state: State,
+    pub(super) store: Store,
+    pub(super) node: NodeName,
+    pub(super) scanner: Scanner,
+    pub(super) state: State,
     /// Those of the last plan, which files that name a node need again at every look.
     likenesses: BTreeMap<String, ([Option<FileEntry>; 2], DifferenceKind)>,
     names: NodeNames,
@@ -61,7 +68,7 @@ pub struct IncomingVersion {
     pub version: Arc<Version>,
     pub plan: Plan,
     files: FileSet,
-    disk: Arc<Tree>,
+    pub(super) disk: Arc<Tree>,
 }
 
 impl Replica {
@@ -133,20 +140,23 @@ impl Replica {
     }
 
     /// Saves a version, and returns a state that lists it.
-    fn with(&self, version: &Version) -> Result<State> {
+    pub(super) fn with(&self, version: &Version) -> Result<State> {
         let (mut state, mut counts) = (self.state.clone(), [0, 0]);
         self.store.save(&format!("{VERSIONS}/{}", version.id()), version)?;
         state.kept.retain(|kept| kept.id != version.id());
         let needed = [self.state.current.as_ref().map(|it| &it.about.id), self.state.open.as_ref().map(|it| &it.id)];
+        state.served = self.state.served_or_current();
         state.kept.insert(0, version.about.clone());
         state.kept.retain(|kept| {
             counts[usize::from(kept.was_replaced)] += 1;
-            counts[usize::from(kept.was_replaced)] <= KEPT || needed.contains(&Some(&kept.id))
+            counts[usize::from(kept.was_replaced)] <= KEPT
+                || needed.contains(&Some(&kept.id))
+                || self.state.is_needed_for_fallback(&kept.id)
         });
         Ok(state)
     }
 
-    fn save(&mut self, state: State) -> Result<()> {
+    pub(super) fn save(&mut self, state: State) -> Result<()> {
         self.store.save(STATE, &state)?;
         self.state = state;
         Ok(())
@@ -203,6 +213,7 @@ impl Replica {
         at: Time,
     ) -> Result<Arc<Version>> {
         self.save_contents(disk.iter())?;
+        self.confirm_fallback()?;
         let is_enough = |current: &Arc<Version>| {
             current.files == *files && current.tree == disk && others.iter().all(|other| current.includes(other))
         };
@@ -285,28 +296,37 @@ impl Replica {
     }
 
     /// Keeps the node's files as they are, unless an ancestor of the new version has all that it replaces.
-    fn keep_replaced(
-        &mut self,
-        IncomingVersion { version, plan, files, disk }: &IncomingVersion,
-        at: Time,
-    ) -> Result<()> {
+    fn keep_replaced(&mut self, taking: &IncomingVersion, at: Time) -> Result<()> {
+        let IncomingVersion { version, plan, disk, .. } = taking;
         let has_all = |kept: &Version| plan.take.iter().all(|path| kept.tree.get(path) == disk.get(path));
-        let last = self.state.kept.iter().find(|kept| kept.was_replaced);
-        if self.current().is_some_and(|current| version.includes(&current) && has_all(&current))
-            || last.is_some_and(|last| self.version(&last.id).is_ok_and(|kept| kept.tree == *disk))
-        {
+        if self.current().is_some_and(|current| version.includes(&current) && has_all(&current)) {
             return self.save_contents(plan.take.iter().filter_map(|path| disk.get_key_value(path)));
         }
+        self.keep_as_replaced(taking, at).map(drop)
+    }
+
+    /// Returns the ID of a version that has the node's files as they are.
+    pub(super) fn keep_as_replaced(
+        &mut self,
+        IncomingVersion { plan, files, disk, .. }: &IncomingVersion,
+        at: Time,
+    ) -> Result<String> {
         self.save_contents(disk.iter())?;
+        let last = self.state.kept.iter().find(|kept| kept.was_replaced);
+        if let Some(last) = last.filter(|last| self.version(&last.id).is_ok_and(|kept| kept.tree == *disk)) {
+            return Ok(last.id.clone());
+        }
         let number = self.current().map_or(0, |current| current.number());
         let about = FileVersion { was_replaced: true, ..self.about(number, plan.take.clone(), at) };
+        let id = about.id.clone();
         self.save(self.with(&Version {
             about,
             ancestors: Vec::new(),
             files: files.clone(),
             tree: Arc::clone(disk),
             edited_from: BTreeMap::new(),
-        })?)
+        })?)?;
+        Ok(id)
     }
 
     /// Writes the files. `complete` or `Store::undo` must follow, and after an error only the latter.

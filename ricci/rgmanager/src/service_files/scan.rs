@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use model::conf::services::service_files::{FileSet, is_plain};
 use model::sentence;
@@ -88,6 +88,24 @@ impl Scanner {
         }
         (self.files, self.stamps) = (files.clone(), stamps);
         Ok(Arc::clone(&self.tree))
+    }
+
+    /// When a file of the last scan was last changed, or one of the paths `edited` was deleted. Folders do not count,
+    /// because editors change them. `None`: unknown.
+    pub(super) fn last_change(&self, edited: &[String]) -> Option<SystemTime> {
+        let files = self.tree.iter().filter(|(_, entry)| !entry.is_folder()).map(|(path, _)| path.as_str());
+        let deleted = edited.iter().filter(|path| !self.tree.contains_key(*path));
+        let folders = deleted.filter_map(|path| Some(path.rsplit_once('/')?.0));
+        let mut last = SystemTime::UNIX_EPOCH;
+        for path in files.chain(folders) {
+            let full = self.full(path);
+            let known = self.stamps.get(&full).copied().flatten();
+            let exact = if known == Some([0; 4]) { stamp(&rustix::fs::lstat(&full).ok()?) } else { known };
+            let Some([_, _, seconds, nanoseconds]) = exact else { continue };
+            let since = Duration::new(u64::try_from(seconds).ok()?, u32::try_from(nanoseconds).ok()?);
+            last = last.max(SystemTime::UNIX_EPOCH + since);
+        }
+        Some(last)
     }
 
     /// The contents of a file as the last scan found it.

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use model::ids::ServiceName;
 use model::sentence;
 use model::sentence::Sentence;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use super::version::Digest;
 use super::{Result, cannot_read, cannot_write};
@@ -19,6 +19,10 @@ pub(super) const CONTENTS: &str = "contents";
 pub(super) const VERSIONS: &str = "versions";
 /// For more new files, one sync of the file system is quicker than one for each.
 const SYNCS_MAX: usize = 100;
+
+/// Stands for one start of a service on this node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StartMark(pub(super) u64);
 
 #[derive(Debug, Clone)]
 pub struct Store {

@@ -14,6 +14,7 @@ use super::Result;
 use super::normalize::{ContentSummary, NodeNames};
 use super::replica::Replica;
 use super::rules::{Conflict, DifferenceKind, Plan, compare};
+use super::served::{ServedVersion, Usage};
 use super::store::Store;
 use super::version::{FILES_MAX, FileEntry, Tree};
 
@@ -415,4 +416,81 @@ fn attempts_of_certbot_are_no_settings() {
     }
     let disk = node.replica.scan(&FileSet::read("/etc/letsencrypt", "")).unwrap();
     assert_eq!(disk.values().filter_map(FileEntry::digest).count(), 1);
+}
+
+impl Node {
+    fn serve(&mut self) {
+        self.record();
+        let id = self.replica.current().unwrap().id().to_owned();
+        self.replica.note_served(&[ServedVersion { id, usage: Usage::Started }]).unwrap();
+    }
+
+    /// Crashes after so many steps.
+    fn fall_back(&mut self, steps: usize) -> Result<()> {
+        let options = self.replica.fallback_options(&declared(), &names())?;
+        let lives = &countdown(steps);
+        let (change, fallback) = self.replica.fall_back(&options.versions[0], NOW, lives)?;
+        self.replica.complete_fallback(&change, fallback, lives)
+    }
+}
+
+#[test]
+fn fallback_is_whole_after_any_crash_and_keeps_the_edit() {
+    for steps in 0.. {
+        let mut node = Node::new();
+        node.edit("main", Some("good"));
+        node.edit("old", Some("old"));
+        node.serve();
+        let served = node.files();
+        // More versions than a node keeps otherwise.
+        for number in 0..12 {
+            node.edit("main", Some(&format!("typo {number}")));
+            node.record();
+        }
+        node.edit("old", None);
+        node.edit("sites/new", Some("in no version"));
+        let edited = node.files();
+
+        let is_done = node.fall_back(steps).is_ok();
+        node.store.undo_files(&|| true).unwrap();
+        node.reboot();
+        assert_eq!(node.files(), if is_done { served } else { edited.clone() }, "{steps}");
+        let Some(fallback) = node.replica.fallback() else { continue };
+        assert!(is_done && node.keeps(b"typo 11") && node.keeps(b"in no version"));
+        assert_eq!(read_all(&node.replica.set_aside_folder(&fallback.replaced).join("etc/a")), edited);
+
+        let (change, fallback) = node.replica.end_fallback(&declared(), &|| true).unwrap();
+        node.replica.complete_fallback(&change, fallback, &|| true).unwrap();
+        assert_eq!(node.files(), edited);
+        return;
+    }
+}
+
+#[test]
+fn edit_after_a_fallback_is_not_overwritten_when_it_ends() {
+    let mut node = Node::new();
+    node.edit("main", Some("good"));
+    node.serve();
+    node.edit("main", Some("typo"));
+    node.fall_back(usize::MAX).unwrap();
+    node.edit("main", Some("corrected"));
+    let (change, fallback) = node.replica.end_fallback(&declared(), &|| true).unwrap();
+    node.replica.complete_fallback(&change, fallback, &|| true).unwrap();
+    assert_eq!(fs::read_to_string(node.path("main")).unwrap(), "corrected");
+}
+
+#[test]
+fn first_version_is_the_way_back_until_a_server_has_started_with_another() {
+    let mut node = Node::new();
+    let options = |node: &mut Node| {
+        let options = node.replica.fallback_options(&declared(), &names()).unwrap();
+        (Vec::from_iter(options.versions.iter().map(|earlier| earlier.version.number())), options.usage)
+    };
+    for text in ["first", "second", "third"] {
+        node.edit("main", Some(text));
+        node.record();
+    }
+    assert_eq!(options(&mut node), (vec![1], None));
+    node.serve();
+    assert_eq!(options(&mut node), (vec![], Some(Usage::Started)));
 }

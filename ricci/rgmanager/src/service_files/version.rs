@@ -125,13 +125,17 @@ pub fn copy_entries(from: &Tree, to: &mut Tree, paths: &[String]) {
     }
 }
 
+pub(super) fn number_of(id: &str) -> u32 {
+    id.split('-').next().and_then(|number| number.parse().ok()).unwrap_or_default()
+}
+
 impl Version {
     pub fn id(&self) -> &str {
         &self.about.id
     }
 
     pub fn number(&self) -> u32 {
-        self.id().split('-').next().and_then(|number| number.parse().ok()).unwrap_or_default()
+        number_of(self.id())
     }
 
     /// Whether it is that version, or a descendant of it.

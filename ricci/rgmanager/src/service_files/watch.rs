@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use super::store::StartMark;
 use crate::alarms::{AlarmReport, AlarmSource};
 use crate::machine::clock::Clock;
 use crate::resources::run::lock;
@@ -37,6 +38,8 @@ const LOOK_LIMIT: Duration = Duration::from_secs(300);
 const TRY_LIMIT: Duration = Duration::from_secs(30);
 /// After this time, a service stops although a standby is behind.
 const MOVE_LIMIT: Duration = Duration::from_secs(30);
+/// After this time, a service starts with the files that it has. A look at a failed owner can take half of it.
+const FALLBACK_LIMIT: Duration = Duration::from_secs(30);
 const LOOKS_MAX: usize = 4;
 /// Other alarms of the node must find room.
 const ALARMS_MAX: usize = 30;
@@ -54,6 +57,15 @@ pub enum ScanTrigger {
     Asked,
     /// The service was healthy on its owner, and is about to stop as planned.
     Move,
+    /// A server has failed at this start, or right after it. `had_served`: it has passed its client checks.
+    FailedStart {
+        mark: StartMark,
+        had_served: bool,
+    },
+    /// The next start after that waits for the answer.
+    Retry {
+        mark: StartMark,
+    },
 }
 
 /// The request to ricci.
@@ -188,6 +200,15 @@ impl FileWatch {
             seen.unwrap_or_else(|| ScanResponse::Unchecked(sentence!("ricci on {node} is not responding", node)));
         self.note(&look, seen, Instant::now());
         self.report().await;
+    }
+
+    /// Ends when ricci has chosen the files for the next start, or is too slow.
+    pub(crate) async fn choose_files(self, service: ServiceName, occasion: ScanTrigger) {
+        if tokio::time::timeout(FALLBACK_LIMIT, self.look(service.clone(), occasion)).await.is_err() {
+            tracing::warn!(
+                "ricci did not respond in time; {service} cannot go back to an earlier version of its files"
+            );
+        }
     }
 
     /// Ends when the standbys have the files, or an alarm says why not.

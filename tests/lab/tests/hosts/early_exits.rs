@@ -10,7 +10,7 @@ use lab::wait_for;
 
 use crate::advice::{SOON, sh, shows};
 
-const SERVER: &str = r#"import http.server, json, time
+pub(crate) const SERVER: &str = r#"import http.server, json, time
 open("/var/log/shop-starts", "a").write(f"{time.time()}\n")
 text = json.load(open("/etc/shop/main.json"))["text"]
 class Page(http.server.BaseHTTPRequestHandler):
@@ -32,7 +32,7 @@ fn starts(cluster: &Cluster) -> Vec<f64> {
 }
 
 #[test]
-fn server_that_exits_after_each_start_is_paused_and_its_earlier_settings_bring_it_back() {
+fn server_that_exits_after_each_start_is_paused_and_corrected_settings_bring_it_back() {
     let files = [
         ("/opt/shop/server.py", SERVER),
         ("/etc/shop/main.json", r#"{"text": "hello"}"#),
@@ -51,9 +51,9 @@ fn server_that_exits_after_each_start_is_paused_and_its_earlier_settings_bring_i
     cluster.wait_owner(1, "shop", 1, SOON).unwrap();
     let client = cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 8080), "/").unwrap();
     client.wait_page(SystemTime::now(), SOON, |page| page == "hello").unwrap();
-    sh(&cluster, 1, "ccs --syncfiles shop paths=/etc/shop");
-
+    // The first version has the typo, so the cluster cannot go back to an earlier one.
     sh(&cluster, 1, r#"echo '{"text": "typo",}' >/etc/shop/main.json"#);
+    sh(&cluster, 1, "ccs --syncfiles shop paths=/etc/shop from=node1");
     shows(&cluster, 2, "clustat --problems --try; cat /etc/shop/main.json", "typo");
     sh(&cluster, 1, "systemctl kill -s KILL shop");
     shows(&cluster, 2, "clustat --problems", "shop keeps failing right after it starts");
@@ -65,7 +65,7 @@ fn server_that_exits_after_each_start_is_paused_and_its_earlier_settings_bring_i
 
     // A node takes no files while it starts the service.
     shows(&cluster, 1, "journalctl -u rgmanager -g 'Next attempt'", "in 40 s");
-    sh(&cluster, 1, "ccs --syncfiles shop version=1");
+    sh(&cluster, 1, r#"echo '{"text": "hello"}' >/etc/shop/main.json; ccs --syncfiles shop from=node1"#);
     sh(&cluster, 1, "clusvcadm -e shop || clustat -s shop | grep -w started");
     client.wait_page(SystemTime::now(), SOON, |page| page == "hello").unwrap();
     shows(&cluster, 2, "clustat --problems | grep -q 'keeps failing' || echo gone", "gone");

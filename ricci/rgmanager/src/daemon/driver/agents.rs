@@ -109,6 +109,7 @@ impl Driver {
         if finished.code != Some(OCF_SUCCESS) {
             self.share_failed_runs();
         }
+        self.report_failed_start(&finished);
         let RunResult { id, code, duration_ms, .. } = finished;
         let mut output = telling(&finished.output, OUTPUT_TOLD_BYTES);
         // Probe results are not failures: most configured services do not run on this node.

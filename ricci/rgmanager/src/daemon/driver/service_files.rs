@@ -1,8 +1,10 @@
 //! The driver's part in the files that follow a service. A planned stop waits until the standbys have them, while
-//! clients are still served. A start first undoes an unfinished copy. ricci has the files tested here.
+//! clients are still served. A start first undoes an unfinished copy; after a failed one, ricci can go back to an
+//! earlier version. ricci has the files tested here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Instant;
 
 use engine::{Event, Operation, Run, RunId};
 use model::conf::types::Conf;
@@ -11,13 +13,15 @@ use model::rhel6_text::ServiceState;
 use model::sentence::{Sentence, Text};
 use model::status::{ClusterStatus, Reason};
 use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{BackgroundResult, Driver};
 use crate::readiness::trials::{Role, ServiceNeeds, Trial, TrialOutcome};
-use crate::resources::run::OCF_ERR_GENERIC;
+use crate::resources::run::{OCF_ERR_GENERIC, RunResult};
+use crate::service_files::failed_starts::ServerStarts;
 use crate::service_files::store::Store;
-use crate::service_files::watch::FileWatch;
+use crate::service_files::watch::{FileWatch, ScanTrigger};
 
 pub(super) struct ServiceFiles {
     pub(super) watch: FileWatch,
@@ -30,17 +34,21 @@ pub(super) struct ServiceFiles {
     released: BTreeSet<RunId>,
     /// Ends the tests of a service, which could keep its file system busy.
     tests: BTreeMap<ServiceName, CancellationToken>,
+    starts: ServerStarts,
+    /// The services whose last start here has failed, each with the task that reports it to ricci.
+    failed: BTreeMap<ServiceName, JoinHandle<()>>,
 }
 
 impl ServiceFiles {
     pub(super) fn new(watch: FileWatch) -> Self {
-        let (declared, served, held, released, tests) = Default::default();
-        Self { watch, declared, served, held, released, tests }
+        let (declared, served, held, released, tests, starts, failed) = Default::default();
+        Self { watch, declared, served, held, released, tests, starts, failed }
     }
 
     pub(super) fn follow(&mut self, conf: &Conf) {
         self.declared = conf.services.iter().filter(|it| !it.files.is_empty()).map(|it| it.name.clone()).collect();
         self.served.retain(|name| self.declared.contains(name));
+        self.failed.retain(|name, _| self.declared.contains(name));
         self.watch.follow(conf);
     }
 
@@ -72,12 +80,22 @@ fn stops_as_planned(status: &ClusterStatus, name: &ServiceName) -> bool {
             .is_some_and(|service| service.state == ServiceState::Stopping && is_planned(&service.reason))
 }
 
+fn note_start(store: &Store, name: &ServiceName) {
+    if let Err(error) = store.note_start() {
+        tracing::warn!("cannot note the start of {name} in /run: {error}");
+    }
+}
+
 impl Driver {
     /// Whether a run must wait for `release_for_files`.
     pub(super) fn waits_for_files(&mut self, id: RunId, run: &Run) -> bool {
         let name = &run.service;
-        if self.files.released.remove(&id) || run.operation == Operation::Monitor || !self.files.declared.contains(name)
-        {
+        let is_released = self.files.released.remove(&id);
+        if run.operation == Operation::Monitor || !self.files.declared.contains(name) {
+            return false;
+        }
+        self.files.starts.note_run(name, &run.resource, run.operation);
+        if is_released {
             return false;
         }
         if self.files.held.contains_key(name) {
@@ -94,14 +112,22 @@ impl Driver {
         if !is_start && !is_move {
             return false;
         }
-        let store = Store::new(&self.options.paths.versions.with_file_name(""), &self.options.socket, &run.instance);
-        if is_start && let Err(error) = store.note_start() {
-            tracing::warn!("cannot note the start of {name} in /run: {error}");
+        let store = self.file_store(&run.instance);
+        let failure = if is_start && self.is_owner_of(name) { self.files.failed.remove(name) } else { None };
+        if is_start && failure.is_none() {
+            note_start(&store, name);
         }
         let (wait, done) = (self.files.held.entry(name.clone()).or_default().clone(), self.beside.clone());
         let (watch, name) = (self.files.watch.clone(), name.clone());
         self.tasks.spawn(async move {
             let mut fault = None;
+            if let Some(report) = failure {
+                drop(report.await);
+                note_start(&store, &name);
+                watch.clone().choose_files(name.clone(), ScanTrigger::Retry { mark: store.last_start() }).await;
+                // A ricci that is late must change nothing.
+                note_start(&store, &name);
+            }
             if is_start {
                 fault = Box::pin(store.undo()).await.err();
             } else {
@@ -110,6 +136,28 @@ impl Driver {
             let _ = done.send(BackgroundResult::FilesReady(name, fault)).await;
         });
         true
+    }
+
+    pub(super) fn report_failed_start(&mut self, result: &RunResult) {
+        let name = &result.service;
+        if !self.files.starts.is_failed_start(result, Instant::now()) || !self.is_owner_of(name) {
+            return;
+        }
+        let Some(service) = self.conf.model.as_ref().and_then(|conf| conf.service(name)) else { return };
+        let mark = self.file_store(service.instance()).last_start();
+        let has_checks = self.clients.feed.status().service(name).is_some_and(|shown| !shown.checks.is_empty());
+        let had_served = has_checks && result.operation == Operation::Monitor && self.files.served.contains(name);
+        let report = self.files.watch.clone().choose_files(name.clone(), ScanTrigger::FailedStart { mark, had_served });
+        self.files.failed.insert(name.clone(), tokio::spawn(report));
+    }
+
+    fn file_store(&self, instance: &ServiceName) -> Store {
+        Store::new(&self.options.paths.versions.with_file_name(""), &self.options.socket, instance)
+    }
+
+    fn is_owner_of(&self, name: &ServiceName) -> bool {
+        let me = self.name_of(self.replication.me);
+        self.clients.feed.status().service(name).is_some_and(|shown| shown.owner == Some(me))
     }
 
     fn end_tests(&mut self, name: &ServiceName) {
@@ -138,8 +186,7 @@ impl Driver {
         let Some((conf, service)) = self.conf.model.as_ref().and_then(|conf| Some((conf, conf.service(name)?))) else {
             return drop(reply.send(None));
         };
-        let me = self.name_of(self.replication.me);
-        let is_owner = self.clients.feed.status().service(name).is_some_and(|shown| shown.owner == Some(me));
+        let is_owner = self.is_owner_of(name);
         let trial = Trial {
             is_of_edit: true,
             service: service.clone(),

@@ -3,7 +3,7 @@
 //! `server` is the model that everything else uses: the units of a resource under their real names, and their
 //! processes. It reads each `unit` over `bus`. `resource` starts and checks a server, with `liveness`, `record` and
 //! `planned_work`; `stop` stops it; both give their `jobs` to `systemctl`. `drop_ins` and `permits` keep others from
-//! starting it, and `boot` finds what would.
+//! starting it, and `boot` finds what would. `reloads` tells whether it runs with its present settings.
 
 mod boot;
 mod bus;
@@ -16,6 +16,7 @@ mod names;
 pub(crate) mod permits;
 pub(crate) mod planned_work;
 mod record;
+mod reloads;
 pub(super) mod remaining_processes;
 mod resource;
 mod server;
@@ -35,6 +36,7 @@ pub(crate) use liveness::LASTING;
 pub(crate) use names::redirects;
 pub use names::{is_needed_by_node, unit_of_script};
 pub(crate) use record::ServerRecord;
+pub use reloads::{LoadTimes, Reloads};
 pub(crate) use resource::{Resource, Servers};
 pub use server::Server;
 pub use unit::Unit;
@@ -43,7 +45,7 @@ pub use unit::Unit;
 pub(crate) const OWN_UNIT: &str = "rgmanager.service";
 
 /// Whether systemd runs on this machine (sd_booted(3)).
-pub(crate) fn is_running() -> bool {
+pub fn is_running() -> bool {
     Path::new("/run/systemd/system").is_dir()
 }
 

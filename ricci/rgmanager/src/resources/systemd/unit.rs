@@ -44,6 +44,10 @@ pub struct Unit {
     /// The exit code of the main process, or the signal that ended it.
     pub(super) main_status: u64,
     pub(super) has_failed_stop_command: bool,
+    /// Its last reload since its start.
+    pub(super) has_failed_reload: bool,
+    /// The beginning of that reload. systemd forgets it when it reloads its units.
+    pub(super) reloaded_at: Option<SystemTime>,
     /// By its `KillMode=`.
     pub(super) leaves_processes: bool,
     /// `SendSIGKILL=`.
@@ -107,6 +111,11 @@ fn has_failed(command: &Variant<'_>) -> bool {
     matches!(items(command), [_, _, Variant::Bool(false), .., Variant::I32(1..)])
 }
 
+fn began_at(command: &Variant<'_>) -> Option<SystemTime> {
+    let since_us = number(items(command).get(3)?).filter(|us| *us > 0)?;
+    SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(since_us))
+}
+
 fn listen(entry: &Variant<'_>) -> Option<(String, String)> {
     text(items(entry).first()?).zip(text(items(entry).get(1)?))
 }
@@ -146,6 +155,8 @@ impl Unit {
             has_main_process: count("MainPID") > 0,
             main_status: count("ExecMainStatus"),
             has_failed_stop_command: list("ExecStop").any(has_failed),
+            has_failed_reload: !["", "success"].contains(&word("ReloadResult").as_str()),
+            reloaded_at: list("ExecReload").find_map(began_at),
             leaves_processes: ["process", "none"].contains(&word("KillMode").as_str()),
             may_be_killed: count("SendSIGKILL") > 0,
             start_limit: limit("TimeoutStartUSec"),
