@@ -259,6 +259,7 @@ impl ReplicatedState {
             .filter(|node| view.replication.disks.get(node).is_none_or(Option::is_none))
             .collect();
         let survivor = view.survivor();
+        let first_source = view.source_without_absent_nodes();
         let lacks_votes = !could_have_quorum(conf, |node| self.members.contains_key(&node));
         let fallback = view.fallback_source().filter(|_| view.obstacle().is_some_and(|why| why.has_no_data()));
         let first_data = match command {
@@ -269,6 +270,10 @@ impl ReplicatedState {
             Command::RebuildCopy { node, .. } | Command::DiscardData { node, .. } => {
                 let keeps_folder = matches!(command, Command::RebuildCopy { .. });
                 replication.erasures.extend(conf.node(node).map(|node| (node.id, keeps_folder)));
+            }
+            _ if let Some(node) = first_source => {
+                replication.begin_without_absent_nodes(step, node);
+                replication.ignores_votes |= lacks_votes;
             }
             _ => match (fallback, survivor) {
                 (Some(node), _) => {
@@ -493,6 +498,15 @@ impl Replication {
         roster.version.forced = roster.version.forced.saturating_add(1);
         self.vacancy.iter_mut().for_each(|vacancy| vacancy.positions.clear());
         self.propose(Roster { lineage: roster.round, primary, guarantors: BTreeSet::from([primary]), ..roster });
+    }
+
+    /// The absent nodes get their copies when they return. Those with data keep it until it is discarded.
+    fn begin_without_absent_nodes(&mut self, step: &mut Step<'_>, primary: NodeId) {
+        if self.roster.is_none() {
+            self.continue_with(primary);
+        } else {
+            self.give_up_data(step, primary, None);
+        }
     }
 
     /// Begins a new lineage on this node, without the absent ones. Without `first_data`, it still needs the recorded

@@ -136,6 +136,8 @@ pub enum Feature {
     VolumeStore,
     /// `images` of `<compose>` can change to those that run, without a restart.
     Deployments,
+    /// An operator can end the wait of a database's first start for absent nodes.
+    FirstStartWithoutNodes,
 }
 
 impl Feature {
@@ -190,7 +192,7 @@ impl Feature {
             | Self::ServiceFiles
             | Self::Deployments
             | Self::VolumeStore => 11,
-            Self::ComparedPrograms => 12,
+            Self::ComparedPrograms | Self::FirstStartWithoutNodes => 12,
             Self::ClusterStop | Self::CleanLeaves | Self::ExpectedGuests => 12,
             Self::DataIdentity | Self::MergedHalves | Self::RecoveryPauses | Self::WithoutFencing => 12,
         }

@@ -103,12 +103,32 @@ impl DatabaseView<'_> {
         if self.replication.roster.is_some() || self.replication.term() > 0 {
             return None;
         }
-        let is_primary = |node: NodeId| matches!(self.last_condition(node), Some(Condition::Primary { .. }));
-        let holder = self.holders().into_iter().min_by_key(|node| (!is_primary(*node), Some(*node) != self.source()));
-        holder.or_else(|| self.source())
+        self.best_holder().or_else(|| self.source())
     }
 
-    /// Whether the roster names such a copy. The source of cluster.conf replaces it only if it lacks the data.
+    fn best_holder(&self) -> Option<NodeId> {
+        let is_primary = |node: NodeId| matches!(self.last_condition(node), Some(Condition::Primary { .. }));
+        self.holders().into_iter().min_by_key(|node| (!is_primary(*node), Some(*node) != self.source()))
+    }
+
+    /// The copy with which the database begins if an operator ends the wait of its first start for absent nodes.
+    /// `None` also while it waits for a member, or for a named source that gets no copy.
+    pub(crate) fn source_without_absent_nodes(&self) -> Option<NodeId> {
+        let Some(DatabaseReason::FirstStart { nodes }) = self.obstacle() else { return None };
+        let is_absent = |name| self.conf.node(name).is_some_and(|node| !self.is_member(node.id));
+        let is_unknown = |node: &NodeId| matches!(self.last_condition(*node), None | Some(Condition::Failed(_)));
+        let may_have_data = self.copy_nodes().iter().any(|node| self.is_member(*node) && is_unknown(node));
+        if !self.state.supports(Feature::FirstStartWithoutNodes)
+            || !nodes.iter().all(is_absent)
+            || may_have_data
+            || self.source_without_copy().is_some()
+        {
+            return None;
+        }
+        self.best_holder().or_else(|| self.fallback_source()).filter(|node| self.wants_copy(*node))
+    }
+
+    /// Whether the roster names a copy that an operator has chosen. The source of cluster.conf replaces it only if it lacks the data.
     pub(crate) fn keeps_survivor(&self, roster: &Roster) -> bool {
         let is_chosen = self.state.supports(Feature::LostRosters) && roster.version.forced > 0;
         is_chosen && self.is_copy_node(roster.primary) && !self.lacks_data()

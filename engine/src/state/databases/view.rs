@@ -246,6 +246,7 @@ impl DatabaseView<'_> {
     pub(crate) fn can_accept_loss(&self) -> bool {
         let is_useful = match self.obstacle() {
             Some(DatabaseReason::TooFewMembers) => true,
+            Some(DatabaseReason::FirstStart { .. }) => self.source_without_absent_nodes().is_some(),
             // That ends the wait for absent nodes, so that a restore can start. It creates no data.
             Some(DatabaseReason::MissingCopies { has_no_data: true, .. }) => {
                 let awaits_nodes = self.replication.in_force().is_none() && self.fallback_source().is_some();

@@ -138,7 +138,7 @@ fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
         texts.push("The cluster cannot compare the copies: first set source in cluster.conf to the last primary. The others keep their data until you discard it.".into());
         return texts;
     }
-    if database.is_some_and(DatabaseStatus::has_lost_first_start) {
+    if database.is_some_and(|database| database.has_lost_first_start() || database.awaits_first_start()) {
         texts.push(
             "The database continues with the data of its source, or starts empty. Later commits are lost.".into(),
         );

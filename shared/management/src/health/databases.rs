@@ -144,6 +144,13 @@ pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database:
                 with its data: clusvcadm --accept-loss {name}",
             name
         )
+    } else if database.awaits_first_start() {
+        sentence!(
+            "Bring {nodes} back, and the database starts by itself. To start it now, without any data that is only \
+                there: clusvcadm --accept-loss {name}",
+            nodes = super::problem::list(nodes),
+            name
+        )
     } else if !away.is_empty() {
         sentence!(
             "Bring {nodes} back. To continue now and possibly lose commits: clusvcadm --accept-loss {name}",

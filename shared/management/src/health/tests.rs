@@ -201,6 +201,7 @@ fn first_start_that_waits_for_a_member_advises_on_the_source() {
 fn advice_for_a_waiting_database_fits_its_nodes() {
     for (cause, term, member, role, can_accept_loss, expected) in [
         ("newer-record", 0, "absent", "empty", true, "Bring node2 back."),
+        ("first-start", 0, "absent", "empty", true, "Bring node2 back, and the database starts by itself."),
         ("newer-record", 0, "member", "empty", true, "If the database has run on node2,"),
         ("newer-record", 1, "member", "waiting", true, "To continue now"),
         ("missing-copies", 1, "member", "empty", false, "No copy has data"),

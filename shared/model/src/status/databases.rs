@@ -62,6 +62,11 @@ impl DatabaseStatus {
         self.waits_for.as_ref().is_some_and(DatabaseReason::has_no_data)
     }
 
+    /// The database waits for nodes before its first start.
+    pub fn awaits_first_start(&self) -> bool {
+        matches!(self.waits_for, Some(DatabaseReason::FirstStart { .. }))
+    }
+
     /// The nodes on which the database may have had its first start have lost their record of its roles.
     pub fn has_lost_first_start(&self) -> bool {
         self.term == 0 && matches!(self.waits_for, Some(DatabaseReason::NewerRecord { .. }))
