@@ -42,6 +42,7 @@ complete -c ccs -l lsfenceopts -d 'list fence agents, or the options of an agent
 complete -c ccs -l lsfencedev -d 'list fence devices'
 complete -c ccs -l lsfenceinst -d 'list fence methods'
 complete -c ccs -l addfencedev -x -d 'add a fence device'
+complete -c ccs -l setfencedev -x -a '(clustat --complete devices 2>/dev/null)' -d 'change the password or other options of a fence device'
 complete -c ccs -l rmfencedev -x -a '(clustat --complete devices 2>/dev/null)' -d 'remove a fence device'
 complete -c ccs -l addmethod -x -d 'add a fence method to a node'
 complete -c ccs -l rmmethod -x -d 'remove a fence method from a node'

@@ -3,7 +3,7 @@
 //! rgmanager asks for each look (`daemon_socket`): the `owner` records versions, and a `standby` fetches them from its
 //! `peer`. `comparison` serves files that are not declared, and `steps` the calls of luci and `ccs`. `context` is what
 //! they share. `packing` reads and writes the files for the archive of a cluster.
-//! they share. Both note which versions have `served`, for the `fallback` after a failed start.
+//! Owner and standbys note which versions have `served`, for the `fallback` after a failed start.
 
 mod comparison;
 mod conflicts;

@@ -5,7 +5,7 @@ use backend::watcher::Snapshot;
 use management::health::{Health, Problem, ProblemKind, Severity};
 use model::ids::ServiceName;
 use model::sentence;
-use model::sentence::{Sentence, Text};
+use model::sentence::{Sentence, Text, Value};
 
 use super::remedies::{Remedy, buttons, lacks_all_fencing};
 use crate::components::age::Age;
@@ -108,8 +108,14 @@ pub(crate) fn age_of(problem: &Problem) -> Option<Age> {
     problem.since.filter(|_| problem.kind != ProblemKind::FenceMethodFailed).map(Age::since)
 }
 
-/// The advice about a failed node without its command.
+/// The advice about a failed node without its commands.
 pub fn beside_button(mut advice: Sentence) -> Text {
+    // Another button edits the fence device.
+    if advice.args.contains_key("devices")
+        && let Some(Value::Sentence(plain)) = advice.args.get("advice").cloned()
+    {
+        advice = plain;
+    }
     advice.id = advice.id.replace("run: fence_ack_manual {name}", "confirm it.").into();
     advice.into()
 }

@@ -4,14 +4,12 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
+use model::agents::fence_targets::speaks_ipmi;
+
 /// `packaging/ipmi/ipmitool`, and the program that it runs.
 const SCRIPT: &str = "/usr/libexec/ricci/ipmitool";
 const IPMITOOL: &str = "/usr/bin/ipmitool";
 const VARIABLE: &str = "IPMITOOL_PASSWORD";
-
-/// The names of `fence_ipmilan`.
-const AGENTS: [&str; 7] =
-    ["fence_idrac", "fence_ilo3", "fence_ilo4", "fence_ilo5", "fence_imm", "fence_ipmilan", "fence_ipmilanplus"];
 
 /// With these arguments, another program runs, the environment is lost, or the agent gets the password itself.
 const OBSTACLES: [&str; 5] = ["ipmitool_path", "sudo", "use_sudo", "passwd_script", "password_script"];
@@ -27,7 +25,7 @@ pub struct AgentInput {
 pub fn hide(agent: &Path, arguments: &[(String, String)]) -> AgentInput {
     let is_program = |path: &str| std::fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o111 != 0);
     let runs_ipmitool = || std::fs::read_to_string(agent).is_ok_and(|text| text.contains(&format!("\"{IPMITOOL}\"")));
-    let is_possible = AGENTS.iter().any(|name| agent.ends_with(name))
+    let is_possible = agent.file_name().is_some_and(|name| speaks_ipmi(&name.to_string_lossy()))
         && is_program(SCRIPT)
         && is_program(IPMITOOL)
         && runs_ipmitool();

@@ -10,16 +10,18 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use management::health::telling_line;
 use model::agents::fence_arguments;
-use model::agents::fence_targets::switches_power;
+use model::agents::fence_targets::{speaks_ipmi, switches_power};
 use model::agents::metadata::{self, AgentClass, AgentSchema};
 pub use model::conf::secrets::masking::is_secret_argument;
 use model::conf::types::FenceInstance;
-use model::status::FenceDeviceRun;
+use model::status::{FenceDeviceRun, LoginFailure};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use super::refused_logins::{self, Login, RefusedLogins};
 use crate::machine::clock::millis;
 use crate::resources::output::excerpt::telling;
 use crate::resources::output::masking::mask;
@@ -82,6 +84,8 @@ pub struct FenceAgents {
     secrets: Secrets,
     addresses: Option<FenceAddresses>,
     early: Arc<Mutex<Option<PreloadedAgent>>>,
+    refused: Arc<RefusedLogins>,
+    pauses_logins: bool,
 }
 
 impl Default for FenceAgents {
@@ -94,7 +98,20 @@ impl Default for FenceAgents {
 impl FenceAgents {
     /// Uses other agent directories and another timeout.
     pub fn new(directories: Vec<PathBuf>, deadline: Duration) -> Self {
-        Self { directories, deadline, secrets: Secrets::default(), addresses: None, early: Arc::default() }
+        Self {
+            directories,
+            deadline,
+            secrets: Secrets::default(),
+            addresses: None,
+            early: Arc::default(),
+            refused: Arc::default(),
+            pauses_logins: false,
+        }
+    }
+
+    /// For attempts that are repeated without end: a login that a device has rejected fails at once for a while.
+    pub(crate) fn with_login_pauses(self) -> Self {
+        Self { pauses_logins: true, ..self }
     }
 
     /// Sets the store of the secrets that cluster.conf refers to.
@@ -220,6 +237,10 @@ impl FenceAgents {
             }
             return told(None, output, Duration::ZERO);
         };
+        let login = Login::new(&device.device, &arguments);
+        if let Some(output) = self.refused.paused(&login, Instant::now()).filter(|_| self.pauses_logins) {
+            return told(Some(1), output, Duration::ZERO);
+        }
         let AgentInput { arguments: passed, variable } =
             ipmi_password::hide(&path, &corrected(&device.agent, &path, &arguments).await);
         let Some(stdin) = render_stdin(&passed, reads_quotes(&path)) else {
@@ -232,7 +253,7 @@ impl FenceAgents {
             std::pin::pin!(self.run_agent(program(path.clone(), stdin, variable), may_be_early, stop.clone()));
         let (ended, limit) = tokio::select! {
             ended = &mut run => (ended, None),
-            limit = self.time_is_over(path, &arguments) => {
+            limit = self.time_is_over(path.clone(), &arguments) => {
                 stop.cancel();
                 (run.await, Some(limit))
             }
@@ -245,7 +266,25 @@ impl FenceAgents {
             (Termination::NotStarted(error), None) => (None, Some(format!("cannot be run: {error}"))),
         };
         let output = [Some(ended.output).filter(|text| !text.is_empty()), remark];
-        told(code, output.into_iter().flatten().collect::<Vec<_>>().join("\n"), ended.duration)
+        let run = told(code, output.into_iter().flatten().collect::<Vec<_>>().join("\n"), ended.duration);
+        self.note_login(login, &run, path, arguments);
+        run
+    }
+
+    /// The next fence method does not wait until it is known whether this device responds.
+    fn note_login(&self, login: Login, run: &FenceDeviceRun, path: PathBuf, arguments: Vec<(String, String)>) {
+        if run.code == Some(0) {
+            return self.refused.note_success(&login);
+        }
+        let Some(failure) = run.login_failure().filter(|_| self.pauses_logins) else { return };
+        let (refused, run) = (Arc::clone(&self.refused), run.clone());
+        tokio::spawn(async move {
+            let needs_port = failure == LoginFailure::RejectedOrSilent && !speaks_ipmi(&run.agent);
+            let defaults = if needs_port { defaults(path, METADATA_DEADLINE).await } else { BTreeMap::new() };
+            if failure == LoginFailure::Rejected || refused_logins::responds(&run.agent, &arguments, &defaults).await {
+                refused.note_refusal(login, telling_line(&run.output).to_owned(), Instant::now());
+            }
+        });
     }
 
     /// Waits until the agent's time limit has expired, and returns that limit.

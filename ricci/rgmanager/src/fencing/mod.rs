@@ -8,5 +8,6 @@ pub mod hypervisor;
 pub mod own_bmc;
 pub(crate) mod power_on;
 pub(crate) mod presence;
+mod refused_logins;
 pub(crate) mod warm_up;
 pub(crate) mod watchdog;

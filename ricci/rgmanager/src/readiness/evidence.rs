@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::FailoverPrediction;
 use management::health::diagnosis::facts::NodeFacts;
 use management::health::diagnosis::{hazards, no_heartbeats};
+use management::health::slow_board_hazard;
 use model::agents::sbd;
 use model::attributes::Values;
 use model::conf::services::start_order;
@@ -346,6 +347,7 @@ impl EvidenceLedger {
             let methods = conf.node(&node.name).into_iter().flat_map(|node| &node.methods);
             cluster.fencing.extend(methods.filter_map(|method| self.of_method(node, method, status.at)));
         }
+        cluster.hazards.extend(cluster.fencing.iter().filter_map(|method| slow_board_hazard(conf, method)));
         for service in &mut status.services {
             let evidence = conf.service(&service.name).and_then(|it| self.of_service(service, it, &cluster, status.at));
             service.evidence = evidence.filter(|_| service.is_enabled()).map(Box::new);

@@ -186,6 +186,18 @@ fn fencing_errors_use_rhel6_messages() {
 }
 
 #[test]
+fn fence_devices_get_a_new_password_under_the_name_that_they_have_for_it() {
+    let desk = three_nodes();
+    desk.silent("--addfencedev old agent=fence_apc ipaddr=10.0.0.8 passwd=first ssh=1");
+    desk.silent("--addfencedev new agent=fence_apc ip=10.0.0.9 password=first");
+    desk.refused("--setfencedev old,other password=second", 1, "there is no fence device 'other'");
+    desk.silent("--setfencedev old,new password=second ssh=");
+    let text = desk.text();
+    assert!(text.contains("ipaddr=\"10.0.0.8\" passwd=\"second\"/>"), "{text}");
+    assert!(text.contains("ip=\"10.0.0.9\" password=\"second\"/>"), "{text}");
+}
+
+#[test]
 fn storage_fence_agent_gets_a_mirrored_unfence_device() {
     let desk = three_nodes();
     desk.silent("--addfencedev scsi agent=fence_scsi");

@@ -1,15 +1,13 @@
 //! What the failure of a fence agent means, in plain words. The agents of ClusterLabs share a few messages.
 
-use model::agents::fence_targets::{FenceTarget, fence_target};
 use model::sentence;
 use model::sentence::Text;
-use model::status::FenceDeviceRun;
+use model::status::{FenceDeviceRun, LoginFailure};
 
 use super::nodes::telling_line;
 use super::problem::AgentFailure;
 
 const SILENT: [&str; 5] = ["timed out", "no route to host", "connection refused", "unreachable", "connection lost"];
-const REJECTED: [&str; 5] = ["password", "authenticat", "unauthorized", "permission denied", "privileges"];
 
 /// `address`: that of the device, if it has one.
 pub(super) fn explain(run: &FenceDeviceRun, address: Option<&String>) -> AgentFailure {
@@ -19,12 +17,11 @@ pub(super) fn explain(run: &FenceDeviceRun, address: Option<&String>) -> AgentFa
         Some(address) => sentence!("{device} at {address}", device = run.device, address).into(),
         None => run.device.as_str().into(),
     };
-    // These messages stand for both faults. A management board has no outlets that could be missing.
-    let is_board = fence_target(&run.agent) == Some(FenceTarget::Board);
+    let login = LoginFailure::of(&run.agent, line);
     let meaning = if run.duration_ms == 0 && !line.is_empty() {
         // rgmanager has refused to run the agent, and gives its own reason.
         sentence!("{device} was not used: {line}.", device, line)
-    } else if has(&["connect/login"]) || (is_board && has(&["plug status"])) {
+    } else if login == Some(LoginFailure::RejectedOrSilent) {
         sentence!("{device} does not answer, or rejects the login.", device)
     } else if run.left_guest_on() {
         sentence!(
@@ -35,7 +32,7 @@ pub(super) fn explain(run: &FenceDeviceRun, address: Option<&String>) -> AgentFa
         sentence!("{device} did not switch the node in time.", device)
     } else if has(&SILENT) {
         sentence!("{device} does not answer.", device)
-    } else if has(&REJECTED) {
+    } else if login == Some(LoginFailure::Rejected) {
         sentence!("{device} rejects the login.", device)
     } else if has(&["plug status"]) {
         sentence!("{device} does not report the outlet of the node.", device)

@@ -152,14 +152,14 @@ fn failed(node: &NodeStatus, fencing: &FencingStatus, records: &Records) -> Prob
             problem(sentence!("{name} was fenced but has not rebooted", name)).advice(advice)
         }
         (FencingStep::NoQuorum, _) => silent().advice(advice),
-        (FencingStep::Waiting | FencingStep::Running, Some(_)) => explained(problem(sentence!(
+        (FencingStep::Waiting | FencingStep::Running, Some(attempt)) => explained(problem(sentence!(
             "{name} cannot be fenced",
             name
         )))
-        .advice(sentence!(
+        .advice(attempt.with_password_advice(sentence!(
             "Check the fence device and its login, or make sure that {name} is off and run: fence_ack_manual {name}",
             name
-        ))
+        )))
         .remedies(run.map(|run| Remedy::EditFenceDevice { device: run.device.clone() })),
         (FencingStep::Waiting | FencingStep::Running, None) => return silent().next(advice),
     };

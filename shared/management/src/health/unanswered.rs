@@ -8,7 +8,7 @@ use model::sentence;
 use model::sentence::{Sentence, Text};
 use model::status::{
     AlarmKind, CheckCode, CheckResult, CheckState, ClientCheckState, ClusterStatus, Command, FenceEvidence, FenceState,
-    Hazard, NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS,
+    Hazard, NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS, with_password_advice,
 };
 use model::survival::{WeakPoint, WeakPointCause};
 
@@ -128,7 +128,10 @@ fn silent(evidence: &FenceEvidence) -> Problem {
     of_check(&check, sentence!("{by} may be unable to fence {node}", by, node))
         .cause(check.text)
         .next(sentence!("Further queries wait up to 6 hours, because failed logins can lock the account."))
-        .advice(sentence!("Check its power, address and password. Then run on {by}: fence_node -S -v {word}", by, word))
+        .advice(with_password_advice(
+            &evidence.devices,
+            sentence!("Check its power, address and password. Then run on {by}: fence_node -S -v {word}", by, word),
+        ))
         .remedies(evidence.devices.split(", ").map(|device| Remedy::EditFenceDevice { device: device.to_owned() }))
         .remedies([Remedy::CheckAgain])
 }

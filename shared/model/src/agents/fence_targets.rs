@@ -42,6 +42,13 @@ pub fn needs_address(agent: &str) -> bool {
         && !WITHOUT_ADDRESS.split_whitespace().any(|known| known == name)
 }
 
+/// The names of `fence_ipmilan`.
+const IPMI: &str = "idrac ilo3 ilo4 ilo5 imm ipmilan ipmilanplus";
+
+pub fn speaks_ipmi(agent: &str) -> bool {
+    agent.strip_prefix("fence_").is_some_and(|name| IPMI.split(' ').any(|known| known == name))
+}
+
 /// Agents in `PLUGS` whose status is not the power of the node: they switch network ports, or have no status.
 const WITHOUT_POWER: &str = "brocade cisco_mds ifmib ovh sanbox2";
 

@@ -74,6 +74,7 @@ pub enum CheckCode {
     MtuDiffers,
     LargePacketsLost,
     NoHeartbeats,
+    SlowFenceDevice,
     /// Those of other releases.
     #[serde(other)]
     Other,
@@ -151,6 +152,7 @@ const TABLE: [CheckRow; CheckCode::Other as usize + 1] = {
         quiet(row(CheckCode::MtuDiffers, "mtu-differs", Hazards, Differs)),
         quiet(row(CheckCode::LargePacketsLost, "large-packets-lost", Hazards, Failed)),
         quiet(row(CheckCode::NoHeartbeats, "no-heartbeats", Hazards, Failed)),
+        quiet(row(CheckCode::SlowFenceDevice, "slow-fence-device", FenceQuery, Differs)),
         row(CheckCode::Other, "other", Trial, Failed),
     ]
 };

@@ -4,8 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Membership;
+use crate::agents::fence_targets::{FenceTarget, fence_target};
 use crate::conf::types::FenceInstance;
 use crate::ids::{NodeName, Time};
+use crate::rhel6_text::shell_word;
 use crate::sentence;
 use crate::sentence::Sentence;
 
@@ -50,8 +52,10 @@ impl FencingStatus {
         let is_blocked = matches!(self.step, FencingStep::NoMethod | FencingStep::NoQuorum | FencingStep::Unwitnessed);
         if is_blocked || self.has_no_method {
             sentence!("No service waits for fencing. Power on {name} or repair its network; it then rejoins.", name)
-        } else if self.last.as_ref().is_some_and(|last| !last.succeeded) {
-            sentence!("No service waits for fencing, but it has failed. Check the fence device and its login.")
+        } else if let Some(last) = self.last.as_ref().filter(|last| !last.succeeded) {
+            last.with_password_advice(sentence!(
+                "No service waits for fencing, but it has failed. Check the fence device and its login."
+            ))
         } else {
             sentence!("No action needed: {name} will be fenced, and no service waits for that.", name)
         }
@@ -89,11 +93,11 @@ pub fn fencing_advice(name: &NodeName, member: Membership, step: FencingStep, la
                 that it is off and run: fence_ack_manual {name}",
             name
         ),
-        (_, Some(last)) if !last.succeeded => sentence!(
+        (_, Some(last)) if !last.succeeded => last.with_password_advice(sentence!(
             "Fencing failed and will be retried. Check the fence device and its login, or make sure that {name} is \
                 off and run: fence_ack_manual {name}",
             name
-        ),
+        )),
         _ if member == Membership::Grace => sentence!(
             "No action needed yet: waiting for rgmanager on {name} to restart. If it does not restart in time, \
                 {name} will be fenced.",
@@ -183,6 +187,48 @@ pub struct FenceAttempt {
     pub devices: Vec<FenceDeviceRun>,
 }
 
+impl FenceAttempt {
+    /// Adds the command for a new password to the advice, if the login may have failed.
+    pub fn with_password_advice(&self, advice: Sentence) -> Sentence {
+        match self.devices.last().filter(|run| run.login_failure().is_some()) {
+            Some(run) => with_password_advice(&run.device, advice),
+            None => advice,
+        }
+    }
+}
+
+/// `devices`: names, separated by commas.
+pub fn with_password_advice(devices: &str, advice: Sentence) -> Sentence {
+    sentence!(
+        "If the password of {devices} has changed, enter the new one (ccs --setfencedev {word} password=PASSWORD). {advice}",
+        devices,
+        word = shell_word(devices.replace(", ", ",")),
+        advice
+    )
+}
+
+/// What the error of a fence agent says about its login.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LoginFailure {
+    Rejected,
+    /// The agent has the same message for a device that does not answer.
+    RejectedOrSilent,
+}
+
+impl LoginFailure {
+    /// The agents of ClusterLabs share a few messages.
+    pub fn of(agent: &str, error: &str) -> Option<Self> {
+        const REJECTED: [&str; 5] = ["password", "authenticat", "unauthorized", "permission denied", "privileges"];
+        let error = error.to_lowercase();
+        // A management board has no outlets that could be missing.
+        let is_board = fence_target(agent) == Some(FenceTarget::Board);
+        if error.contains("connect/login") || (is_board && error.contains("plug status")) {
+            return Some(Self::RejectedOrSilent);
+        }
+        REJECTED.iter().any(|word| error.contains(word)).then_some(Self::Rejected)
+    }
+}
+
 /// One run of a fence agent.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct FenceDeviceRun {
@@ -200,6 +246,13 @@ impl FenceDeviceRun {
     pub fn refused(device: &FenceInstance, why: &str) -> Self {
         let (agent, device) = (device.agent.clone(), device.device.clone());
         Self { device, agent, code: Some(1), output: why.to_owned(), duration_ms: 0 }
+    }
+
+    /// From the errors in the output of an agent that has failed.
+    pub fn login_failure(&self) -> Option<LoginFailure> {
+        let is_error = |line: &&str| ["ERROR", "Failed", "Unable"].iter().any(|mark| line.contains(mark));
+        let errors = Vec::from_iter(self.output.lines().filter(is_error)).join("\n");
+        LoginFailure::of(&self.agent, &errors).filter(|_| self.code.is_some_and(|code| code != 0))
     }
 
     /// Whether the library of fence-agents found nothing to do for `off`.

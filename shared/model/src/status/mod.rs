@@ -43,7 +43,7 @@ pub use evidence::{
 pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};
 pub use fencing::{
     FENCE_PROOF_LIFE_MS, FenceAttempt, FenceConfirmationKind, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict,
-    FencingStatus, FencingStep, WatchdogStatus, fencing_advice,
+    FencingStatus, FencingStep, LoginFailure, WatchdogStatus, fencing_advice, with_password_advice,
 };
 pub use prerequisites::{
     ApplicationFault, ApplicationStatus, FolderCopy, FolderProtection, FolderReport, FolderState, FolderStatus,

@@ -1,6 +1,6 @@
 //! The checks of a fence device that switch nothing.
 
-use management::health::{telling_line, with_login_advice};
+use management::health::{cipher_advice, slow_board, telling_line, with_login_advice};
 use management::wire::api::{FenceTest, FenceTestAction, FenceTestResponse};
 use model::agents::metadata::AgentClass;
 use model::conf::cluster::watchdog;
@@ -94,12 +94,18 @@ pub(super) async fn target(cluster: &dyn Cluster, name: &NodeName) -> Result<Nod
 pub(super) async fn run(ctx: &Context<'_>, names: &[NodeName]) -> Result<Text> {
     let (tester, mut failures) = (ctx.node()?, Vec::new());
     let (mut passed, mut doubtful) = (0, 0);
+    let mut delays: Vec<Text> = Vec::new();
     for name in names.iter().filter(|name| *name != tester) {
         let target = target(ctx.cluster, name).await?;
         let devices = Vec::from_iter(target.methods.iter().flat_map(|one| one.devices.iter().map(move |it| (one, it))));
         for (method, device) in devices {
             for mut result in climb(ctx, &target, device).await? {
                 result.method.clone_from(&method.name);
+                if (result.rung, result.verdict) == (Rung::Status, RungVerdict::Passed)
+                    && let Some(delay) = slow_board(device, result.duration_ms.unsigned_abs())
+                {
+                    delays.push(Text::sentences([delay.into(), cipher_advice(device).into()]));
+                }
                 match result.verdict {
                     RungVerdict::Passed => passed += 1,
                     RungVerdict::Doubtful => doubtful += 1,
@@ -114,10 +120,11 @@ pub(super) async fn run(ctx: &Context<'_>, names: &[NodeName]) -> Result<Text> {
         }
     }
     refuse(failures)?;
-    Ok(match doubtful {
+    let summary: Text = match doubtful {
         0 => sentence!("{passed} checks passed", passed).into(),
         _ => sentence!("{passed} checks passed, {doubtful} inconclusive", passed, doubtful).into(),
-    })
+    };
+    Ok(if delays.is_empty() { summary } else { Text::clauses([summary].into_iter().chain(delays)) })
 }
 
 fn failure(result: &Check) -> Text {

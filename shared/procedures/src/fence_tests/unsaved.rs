@@ -4,11 +4,11 @@ use imports::take_over::silent_device;
 use management::health::{telling_line, with_login_advice};
 use management::setup::guests::GuestList;
 use management::wire::api::{FenceTest, FenceTestAction, FenceTestResponse};
-use model::agents::fence_targets::{FenceTarget, fence_target};
 use model::conf::types::FenceInstance;
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::{Sentence, Text};
+use model::status::LoginFailure;
 
 use crate::runner::cluster::Cluster;
 use crate::runner::failure::Result;
@@ -25,9 +25,7 @@ pub async fn query_power(cluster: &dyn Cluster, from: &NodeName, device: &FenceI
 /// What is wrong with the answer about a running node.
 pub fn power_problem(instance: &FenceInstance, node: &NodeName, tested: &FenceTestResponse) -> Option<Text> {
     let (device, said) = (&instance.device, telling_line(&tested.output));
-    // A management board has no plug that could be missing.
-    let is_board = fence_target(&instance.agent) == Some(FenceTarget::Board);
-    let may_be_login = said.contains("connect/login") || (is_board && said.contains("plug status"));
+    let may_be_login = LoginFailure::of(&instance.agent, said) == Some(LoginFailure::RejectedOrSilent);
     Some(match instance.argument("username").zip(instance.argument("ip")) {
         _ if tested.succeeded => return None,
         _ if tested.code == Some(STATUS_OFF) => sentence!(

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
+use management::health::slow_board;
 use management::setup::guests::{GuestList, GuestQuery};
 use management::wire::api::FenceHardware;
 use model::conf::types::Node;
@@ -33,7 +34,10 @@ impl App {
                     continue;
                 }
                 match query_power(&reach, tester, device).await {
-                    Ok(tested) if tested.succeeded => break,
+                    Ok(tested) if tested.succeeded => match slow_board(device, tested.duration_ms) {
+                        Some(delay) => return Some(delay.into()),
+                        None => break,
+                    },
                     Ok(tested) if tested.code == Some(STATUS_OFF) && !view.is_member(&node.name) => break,
                     Ok(tested) => return power_problem(device, &node.name, &tested),
                     Err(error) if error.code().is_some() => return Some(error.text()),

@@ -172,7 +172,7 @@ fn find_node(document: &Document, name: &str) -> Option<ElementId> {
     find(document, "/cluster/clusternodes/clusternode", name)
 }
 
-fn find_device(document: &Document, name: &str) -> Option<ElementId> {
+pub(in crate::ccs) fn find_device(document: &Document, name: &str) -> Option<ElementId> {
     find(document, "/cluster/fencedevices/fencedevice", name)
 }
 

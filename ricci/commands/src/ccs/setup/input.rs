@@ -114,8 +114,7 @@ impl ClusterSpec {
     pub(super) fn slow_device(&self, query: Duration) -> Option<String> {
         let PowerDevice { agent, attributes, .. } = self.devices.first().filter(|_| query >= SLOW_QUERY)?;
         // ipmitool waits for a list of cipher suites, which some boards never send.
-        let is_ipmi =
-            ["ipmilan", "ipmilanplus", "idrac", "ilo3", "ilo4", "ilo5", "imm"].iter().any(|it| agent.ends_with(it));
+        let is_ipmi = model::agents::fence_targets::speaks_ipmi(agent);
         let advice = if is_ipmi && !attributes.contains_key("cipher") { " Try cipher=17 or cipher=3." } else { "" };
         Some(format!("{agent} needs {} s for one query, and a failover waits for several.{advice}", query.as_secs()))
     }

@@ -83,6 +83,7 @@ impl Driver {
         let conf = self.conf.model.clone();
         let node = conf.as_ref().and_then(|conf| conf.node_by_id(id.victim));
         let mut attempt = self.attempt((id.victim, victim.clone()), method);
+        attempt.agents = attempt.agents.with_login_pauses();
         let is_off = self.is_found_off(id.victim)
             && node.is_some_and(|node| warm_up::first_devices(node) == attempt.method.devices);
         if is_off {

@@ -13,6 +13,7 @@ use super::facts::{Interface, NodeFacts, Peer, ProgramFault, ProgramProblem, Sil
 use super::{Cause, Cluster, word};
 
 const NO_HEARTBEATS: &str = CheckCode::NoHeartbeats.row().name;
+const SLOW_FENCE_DEVICE: &str = CheckCode::SlowFenceDevice.row().name;
 pub(super) const LARGE_PACKETS_LOST: &str = CheckCode::LargePacketsLost.row().name;
 
 /// Those of working members. Other nodes have a more urgent cause, unless it is their MTU.
@@ -36,7 +37,11 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
     causes.extend(clones(&cluster.known));
     // Only rgmanager can find these.
     let evidence = cluster.facts.local.working().and_then(|status| status.evidence.as_ref());
-    for hazard in evidence.into_iter().flat_map(|it| &it.hazards).filter(|it| it.code == NO_HEARTBEATS) {
+    for hazard in evidence
+        .into_iter()
+        .flat_map(|it| &it.hazards)
+        .filter(|it| [NO_HEARTBEATS, SLOW_FENCE_DEVICE].contains(&it.code.as_str()))
+    {
         let Hazard { code, node, problem, advice } = hazard.clone();
         causes.push(Cause { code, node: Some(node), service: None, problem, advice, command: None, run_on: None });
     }
@@ -193,7 +198,7 @@ fn of_device(by: &NodeName, SilentDevice { node, device }: &SilentDevice) -> Cau
         sentence!("Check the power, network, address and login of {device}. Then test it on {by}:", device, by);
     Cause::of_node("fence-device-fails", node, problem)
         .run_on(by, format!("fence_node -S -v {}", word(node)))
-        .advise(advice)
+        .advise(model::status::with_password_advice(device, advice))
 }
 
 /// A node drops frames that are larger than its MTU. The most frequent value of a subnet counts, else the lowest.

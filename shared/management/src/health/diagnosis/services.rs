@@ -74,10 +74,12 @@ impl Services<'_> {
             || self.status.services.iter().any(|service| service.cut_off_owner() == Some(node));
         if !responds && !victim.online {
             let cause = Cause::of_node(code, node, problem).run(format!("fence_ack_manual {}", word(node)));
-            return cause.advise(sentence!(
+            let advice = sentence!(
                 "Repair its fencing, or switch {node} off yourself. When you are sure that it is off, run:",
                 node
-            ));
+            );
+            return cause
+                .advise(attempt.into_iter().fold(advice, |advice, failed| failed.with_password_advice(advice)));
         }
         match self.of_node(node).filter(|cause| cause.command.is_some()) {
             Some(cause) if is_mixed => {
@@ -183,7 +185,12 @@ impl Services<'_> {
             return Some(Cause { problem: problem.into(), ..cause });
         }
         if let Some(cause) = explanation.and_then(|explanation| self.no_node(explanation)) {
-            return Some(Cause { service: Some(service.clone()), ..cause });
+            let cause = Cause { service: Some(service.clone()), ..cause };
+            let waiting = status.database.as_deref().filter(|it| it.can_accept_loss && it.awaits_first_start());
+            return Some(match waiting.filter(|_| cause.command.is_none()) {
+                Some(database) => cause.advise(crate::health::advice_on_loss(self.status, status, database)),
+                None => cause,
+            });
         }
         let reason = status.waits_for.as_ref().unwrap_or(&status.reason);
         if let Some(failed) = status.failure.as_ref().filter(|_| !matches!(reason, Reason::Requested { .. })) {

@@ -137,6 +137,15 @@ pub(super) const FENCING: Topic = Topic {
             .about("--lsfenceopts AGENT lists its other options.")
             .keys(Keys::Open(ADDFENCEDEV))
             .examples(&["pdu2 agent=fence_apc ip=192.0.2.10 username=apc password=secret"]),
+        long_value("setfencedev", "DEVICE", DEVICE, "change the password or other options of a fence device")
+            .then("[OPTIONS]")
+            .about(
+                "Without options, ccs asks for the new password. DEVICE can be several names, separated by commas. \
+                 Other options stay as they are, and an empty value removes one. The command also works while a \
+                 node is down, and a fencing that waits uses the change at once.",
+            )
+            .keys(Keys::Open(&[]))
+            .examples(&["pdu password=secret", "pdu login_timeout=10"]),
         long_value("rmfencedev", "DEVICE", DEVICE, "remove a fence device").examples(&["old-pdu"]),
         long_value("addmethod", "METHOD", NOTHING, "add a fence method to a node")
             .then("NODE")

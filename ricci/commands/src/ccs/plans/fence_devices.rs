@@ -1,0 +1,112 @@
+//! `--setfencedev`. It must work while a node is down, because that node may wait for the device.
+
+use management::wire::api::Secret;
+use model::agents::fence_names::is_same_argument;
+use model::conf::edit::AttributeChanges;
+use model::conf::secrets::sealed::{self, SecretLocation};
+use model::conf::{Document, Edit, ElementId, apply};
+use model::ids::ConfVersion;
+use model::status::Membership;
+use procedures::Cluster;
+
+use crate::ccs::command_line::options::{Options, attributes};
+use crate::ccs::conf::{edit, fence_secrets};
+use crate::ccs::connection::cluster::Nodes;
+use crate::ccs::connection::remote::{NodeConnection, ask_password, block_on};
+use crate::ccs::connection::target::WriteOptions;
+use crate::ccs::fault::{CcsError, warn};
+
+pub(in crate::ccs) fn set(options: &Options) -> Result<String, CcsError> {
+    let [names, rest @ ..] = &options.words[..] else { return Err(options.misused()) };
+    let mut target = crate::ccs::target(options)?;
+    let source = target.read()?;
+    let (before, findings) = Document::parse(&source.text);
+    if let Some(finding) = findings.first() {
+        return Err(CcsError::new(format!("invalid cluster.conf: line {}: {}", finding.place.line, finding.text)));
+    }
+    let devices = names.split(',').map(|name| find(&before, name.trim())).collect::<Result<Vec<_>, _>>()?;
+    let given = if rest.is_empty() { vec![("password".to_owned(), new_password(names)?)] } else { attributes(rest)? };
+    let mut document = before.clone();
+    for device in &devices {
+        change(&mut document, *device, &given)?;
+    }
+    let was_secret = |found: &SecretLocation| {
+        let former = before.attribute(found.element, &found.attribute);
+        devices.contains(&found.element) && former.and_then(sealed::referred).is_some()
+    };
+    let secrets = Vec::from_iter(fence_secrets::plain(target.host(), &document).into_iter().filter(was_secret));
+    let mut note = None;
+    if !secrets.is_empty() && !options.dry_run {
+        match with_secrets_stored(options, &document, secrets) {
+            Ok(sealed) => document = sealed,
+            Err(why) => note = Some(why.text),
+        }
+    }
+    let version = ConfVersion(edit::version(&before)?.0.saturating_add(1));
+    apply(&mut document, &Edit::SetVersion { version })?;
+    if options.backup {
+        target.back_up()?;
+    }
+    target.write(&source, &document.print(), WriteOptions::of(options))?;
+    if let Some(why) = note {
+        warn(format!(
+            "the password is saved in cluster.conf, so that every node gets it ({why}). When all nodes are running, \
+             move it out with: ccs --movesecrets"
+        ));
+    }
+    Ok(String::new())
+}
+
+fn find(document: &Document, name: &str) -> Result<ElementId, CcsError> {
+    edit::find_device(document, name)
+        .ok_or_else(|| CcsError::new(format!("there is no fence device '{name}'; list them with --lsfencedev")))
+}
+
+fn new_password(devices: &str) -> Result<String, CcsError> {
+    let password = ask_password(&format!("new {devices}")).ok().filter(|password| sealed::is_value(password));
+    password.ok_or_else(|| CcsError::usage("the password is missing; type it, or add password="))
+}
+
+/// An option keeps the spelling that the device has, such as `passwd`. An empty value removes it.
+fn change(document: &mut Document, device: ElementId, given: &[(String, String)]) -> Result<(), CcsError> {
+    let name = document.attribute(device, "name").unwrap_or_default().to_owned();
+    let spelling = |element, option: &str| {
+        document.attributes(element).iter().map(|(own, _)| own.clone()).find(|own| is_same_argument(own, option))
+    };
+    let mut uses = document.select("/cluster/clusternodes/clusternode/fence/method/device");
+    uses.retain(|instance| document.attribute(*instance, "name") == Some(&name));
+    let mut attributes = AttributeChanges::new();
+    for (option, value) in given {
+        if option != "name" && uses.iter().any(|instance| spelling(*instance, option).is_some()) {
+            warn(format!(
+                "a fence method has its own {option} for {name}, which overrides this one; change it with \
+                 --rmfenceinst and --addfenceinst"
+            ));
+        }
+        let value = Some(value.clone()).filter(|value| !value.is_empty());
+        attributes.insert(spelling(device, option).unwrap_or_else(|| option.clone()), value);
+    }
+    Ok(apply(document, &Edit::SetFenceDevice { name, attributes })?)
+}
+
+/// A node that misses a secret could fence nobody after its return, so all nodes must get it.
+fn with_secrets_stored(
+    options: &Options,
+    document: &Document,
+    plain: Vec<SecretLocation>,
+) -> Result<Document, CcsError> {
+    let host = NodeConnection::selected(options, CcsError::new("only ricci stores secrets"))?;
+    let status = host.fetch(calls::STATUS, &())?;
+    if let Some(node) = status.nodes.iter().find(|node| node.configured && node.member != Membership::Member) {
+        return Err(CcsError::new(format!("{} is not a member", node.name)));
+    }
+    let nodes = Nodes::of_host(options, host)?;
+    let mut document = document.clone();
+    for (name, value) in sealed::extract_these(&mut document, plain, || uuid::Uuid::new_v4().as_fields().0) {
+        let secret = Secret { value };
+        for node in nodes.names() {
+            block_on((&nodes as &dyn Cluster).call(&node, calls::PUT_SECRET.of(&name), &secret))?;
+        }
+    }
+    Ok(document)
+}
