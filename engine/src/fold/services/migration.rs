@@ -66,7 +66,8 @@ impl ServiceRecord {
         self.migration.is_unconfirmed = false;
         self.forget_home_on(from);
         let reason = self.reason.clone();
-        self.enter(ServiceState::Started, step.at, reason);
+        // A membership change has another time on each member, so that time must not enter the state.
+        self.enter(ServiceState::Started, self.last_transition.unwrap_or_default(), reason);
         let text = sentence!(
             "Service {service} stays on {from}: {to} has left before the migration began",
             service = step.service,
