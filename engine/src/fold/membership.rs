@@ -665,7 +665,8 @@ mod tests {
                 folded,
             );
             let service = ServiceName::parse("db");
-            state.services.get_mut(&service).unwrap().reason = Reason::Database { why: DatabaseReason::NoCurrentCopy };
+            state.services.get_mut(&service).unwrap().reason =
+                Reason::Database { why: DatabaseReason::NoCurrentCopy { commits_wait: false } };
             let command = Command::AcceptLoss { service };
             state.requests.push(RequestRecord { id: RequestId("1".into()), command, refused: None, outcome: None });
             assert!(state.fold_hello(Time(0), &conf, NodeId(2), &hello(protocol), folded));

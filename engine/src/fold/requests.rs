@@ -168,7 +168,7 @@ impl ReplicatedState {
                 self.admit_beside_others(conf, service, name, ResultCode::Dependency, handling)
             }
             Command::Relocate { to: None, .. } if self.lacks_standby(conf, service) => {
-                refuse(ResultCode::Failure, DatabaseReason::NoCurrentCopy.sentence())
+                refuse(ResultCode::Failure, DatabaseReason::NoCurrentCopy { commits_wait: false }.sentence())
             }
             Command::Relocate { to: None, .. } if self.lacks_replica(conf, service) => {
                 refuse(ResultCode::Failure, sentence!("no other copy can be promoted; see clustat --why"))

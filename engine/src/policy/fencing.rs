@@ -120,7 +120,8 @@ fn due_by_itself(
     let delay_ms = if daemon_only {
         if lost.restarting { RESTART_GRACE_MS } else { GRACE_MS }
     } else {
-        in_ms(conf.fence_daemon.post_fail_delay_s).max(head_start_ms(state, conf, local))
+        // Both halves wait for `post_fail_delay`, so it is no part of the head start.
+        in_ms(conf.fence_daemon.post_fail_delay_s).saturating_add(head_start_ms(state, conf, local))
     };
     Some(seen.at.plus_ms(delay_ms))
 }
@@ -158,10 +159,10 @@ fn head_start_ms(state: &ReplicatedState, conf: &Conf, local: &LocalInputs<'_>) 
     let blind_ms = if local.service_link_works {
         0
     } else {
-        let delays = here.iter().filter_map(|&id| conf.node_by_id(id)).map(longest_delay_s);
-        in_ms(delays.max().unwrap_or(0)).saturating_add(NO_LINK_WAIT_MS)
+        let delays = here.iter().filter_map(|&id| conf.node_by_id(id)).map(longest_delay_ms);
+        delays.max().unwrap_or(0).saturating_add(NO_LINK_WAIT_MS)
     };
-    if conf.nodes.iter().any(|node| longest_delay_s(node) > 0) {
+    if conf.nodes.iter().any(|node| longest_delay_ms(node) > 0) {
         return blind_ms;
     }
     let waits = match services(&here).cmp(&services(&gone)) {
@@ -179,12 +180,14 @@ fn in_ms(seconds: u64) -> u64 {
 }
 
 /// The longest `delay` in the fence methods of the node.
-fn longest_delay_s(node: &Node) -> u64 {
-    let delay_s = |method: &FenceMethod| -> u64 {
-        let arguments = method.devices.iter().flat_map(|device| &device.arguments);
-        // A value that is not a number also counts as a delay.
-        let delays = arguments.filter(|(name, _)| name == "delay").map(|(_, value)| value.parse().unwrap_or(1));
-        delays.fold(0, u64::saturating_add)
-    };
-    node.methods.iter().map(delay_s).max().unwrap_or(0)
+fn longest_delay_ms(node: &Node) -> u64 {
+    node.methods.iter().map(delay_ms).max().unwrap_or(0)
+}
+
+/// How long the agents of a method wait before they act.
+pub(crate) fn delay_ms(method: &FenceMethod) -> u64 {
+    let arguments = method.devices.iter().flat_map(|device| &device.arguments);
+    // A value that is not a number also counts as a delay.
+    let delays = arguments.filter(|(name, _)| name == "delay").map(|(_, value)| value.parse().unwrap_or(1));
+    in_ms(delays.fold(0, u64::saturating_add))
 }

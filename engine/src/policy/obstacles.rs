@@ -81,7 +81,10 @@ pub(crate) fn blocked_by(
     });
     let crowded = (!vetoes.is_empty()).then_some(Reason::ExclusiveConflict { rival: None });
     let ruled_out = is_ruled_out.then(|| excluded(service, nodes, load));
-    specific.or(ruled_out).or(lacks_data.then_some(Reason::Database { why: DatabaseReason::NoCurrentCopy })).or(crowded)
+    specific
+        .or(ruled_out)
+        .or(lacks_data.then_some(Reason::Database { why: DatabaseReason::NoCurrentCopy { commits_wait: false } }))
+        .or(crowded)
 }
 
 fn excluded(service: &Service, nodes: &[NodeId], load: &Load<'_>) -> Reason {

@@ -39,13 +39,15 @@ impl DatabaseView<'_> {
         self.record.owner.filter(|_| self.replication.links().is_some())
     }
 
-    fn protection(&self) -> Protection {
+    pub(super) fn protection(&self) -> Protection {
         let Some(roster) = self.replication.newest().filter(|_| self.primary().is_some()) else {
             return Protection::NoPrimary;
         };
         let is_there = |node: &NodeId| self.state.members.contains_key(node) && self.is_current(*node);
         let has_standby = roster.acknowledgers.iter().any(is_there);
-        let waits = self.database.mode == ReplicationMode::Strict || !roster.acknowledgers.is_empty();
+        // The primary stops waiting for a lost standby only when the roster without it is in force.
+        let awaits_roster = !self.replication.is_in_force && self.replication.sole != Some(roster.primary);
+        let waits = self.database.mode == ReplicationMode::Strict || !roster.acknowledgers.is_empty() || awaits_roster;
         match (roster.is_synchronous, has_standby) {
             (true, false) if waits => Protection::CommitsWait,
             (true, true) if !roster.guarantors.contains(&roster.primary) => Protection::TwoNodes,

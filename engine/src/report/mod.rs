@@ -3,8 +3,10 @@
 pub(crate) mod adoption;
 mod databases;
 mod drill;
+mod fencing;
 mod predict;
 mod prerequisites;
+mod split;
 mod status;
 pub(crate) mod survival;
 pub mod why;

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::attributes::{AttributeChange, Scope, score_name};
-use model::conf::cluster::watchdog;
 use model::conf::types::Conf;
 use model::ids::{NodeId, NodeName, RequestId, ServiceName, Time};
 use model::placement::why::{Assumption, PredictedChange, Prediction};
@@ -21,13 +20,13 @@ use crate::engine::{Engine, JoinedState};
 use crate::event::LeftReason;
 use crate::fold::step::FoldEffects;
 use crate::law::Proposal;
-use crate::message::{Decision, DecisionMessage, FenceReport, Report, ReportOutcome};
+use crate::message::{Decision, DecisionMessage, Report, ReportOutcome};
 use crate::policy::agenda::ServiceQueue;
 use crate::policy::plan::{LocalInputs, LossDetection, PendingDecisions};
 use crate::policy::{make_plan, rebalance};
+use crate::report::fencing::{FenceFaults, FencingProgress};
 use crate::state::copies::{CopyState, PreparationStep};
 use crate::state::copy_tasks::CopyTask;
-use crate::state::fencing::watchdogs::watchdog_method;
 use crate::state::record::ServiceRecord;
 use crate::state::replicated::{ReplicatedState, node_name};
 use crate::state::without_fencing::{AddressReport, OutsideHolder, ProbeVerdict};
@@ -73,9 +72,6 @@ impl Engine {
     }
 }
 
-/// Fence methods that fail, by node and position.
-pub(super) type FailingMethods = BTreeSet<(NodeId, u32)>;
-
 /// The OCF exit code of a resource that is not running.
 const NOT_RUNNING: i32 = 7;
 
@@ -89,10 +85,11 @@ pub(super) struct Simulation<'a> {
     pub(super) conf: Arc<Conf>,
     before: &'a JoinedState,
     engine: &'a Engine,
-    now: Time,
+    pub(super) now: Time,
     until: Time,
     losses: BTreeMap<NodeId, LossDetection>,
     pub(super) ring: Vec<NodeId>,
+    pub(super) fencing: FencingProgress,
     steps: Vec<Fact>,
 }
 
@@ -110,11 +107,12 @@ impl<'a> Simulation<'a> {
             until: now.plus_ms(HORIZON_MS),
             losses: engine.losses.clone(),
             ring: engine.ring.members.clone(),
+            fencing: FencingProgress::default(),
             steps: Vec::new(),
         }
     }
 
-    fn change(&mut self, change: impl FnOnce(&mut ReplicatedState, &Conf, &mut FoldEffects)) -> FoldEffects {
+    pub(super) fn change(&mut self, change: impl FnOnce(&mut ReplicatedState, &Conf, &mut FoldEffects)) -> FoldEffects {
         let mut folded = FoldEffects::default();
         change(&mut self.state, &self.conf, &mut folded);
         self.state.note_steps(&self.conf, &mut folded);
@@ -232,6 +230,7 @@ impl<'a> Simulation<'a> {
         let before = std::mem::replace(&mut self.conf, Arc::new(conf));
         let now = self.now;
         self.change(|state, conf, folded| state.fold_conf_in_force(now, &before, conf, folded));
+        self.arm_new_watchdogs(&before);
         None
     }
 
@@ -240,7 +239,7 @@ impl<'a> Simulation<'a> {
         if self.state.members.is_empty() || !self.engine.count_votes(&self.conf, &self.ring).is_quorate() {
             return self.stop_everything(before);
         }
-        self.settle(&FailingMethods::new());
+        self.settle(&FenceFaults::default());
         let changes = changes(before, &self.state, &self.conf);
         Prediction { refused: None, steps: self.steps, changes }
     }
@@ -252,7 +251,8 @@ impl<'a> Simulation<'a> {
     }
 
     /// Runs the policy until nothing changes.
-    pub(super) fn settle(&mut self, failing: &FailingMethods) {
+    pub(super) fn settle(&mut self, faults: &FenceFaults) {
+        let has_rules = self.conf.services.iter().any(|service| self.conf.has_rules(&service.name));
         for _ in 0..ROUNDS_MAX {
             let plan = make_plan(
                 &self.state,
@@ -269,7 +269,8 @@ impl<'a> Simulation<'a> {
                 &mut ServiceQueue::everything(),
             );
             let decided = plan.decisions.into_iter().filter(|(decision, reason)| self.decide(decision, reason)).count();
-            let reported = self.report(failing);
+            // Placement rules react to a move when it is decided, long before its agents have finished.
+            let reported = !(decided > 0 && has_rules) && self.report(faults);
             match plan.wake_at.filter(|at| *at <= self.until) {
                 _ if decided > 0 || reported => {}
                 Some(at) => self.now = at,
@@ -278,25 +279,33 @@ impl<'a> Simulation<'a> {
         }
     }
 
-    fn decide(&mut self, decision: &Decision, reason: &Reason) -> bool {
-        let from = self.state.coordinator().unwrap_or(self.engine.me);
-        let decide = DecisionMessage {
+    fn message(&self, decision: &Decision, reason: &Reason) -> DecisionMessage {
+        DecisionMessage {
             view: ViewTag(0),
             branch: self.state.branch,
             at: self.now,
             joins: self.state.joins,
             decision: decision.clone(),
             reason: reason.clone(),
-        };
-        if (self.engine.law)(&self.state, &self.conf, Proposal::Decide(from, &decide)).is_err() {
+        }
+    }
+
+    pub(super) fn is_lawful(&self, decision: &Decision, reason: &Reason) -> bool {
+        let from = self.state.coordinator().unwrap_or(self.engine.me);
+        (self.engine.law)(&self.state, &self.conf, Proposal::Decide(from, &self.message(decision, reason))).is_ok()
+    }
+
+    pub(super) fn decide(&mut self, decision: &Decision, reason: &Reason) -> bool {
+        if !self.is_lawful(decision, reason) {
             return false;
         }
+        let decide = self.message(decision, reason);
         self.change(|state, conf, folded| state.fold_decide(conf, &decide, folded));
         true
     }
 
     /// Completes all pending tasks in the state.
-    fn report(&mut self, failing: &FailingMethods) -> bool {
+    fn report(&mut self, faults: &FenceFaults) -> bool {
         let at = self.now;
         let due: Vec<(NodeId, Report)> = self
             .state
@@ -323,7 +332,7 @@ impl<'a> Simulation<'a> {
             self.change(|state, conf, folded| state.fold_report(conf, owner, &report, folded));
             reported = true;
         }
-        reported |= self.report_fences(failing);
+        reported |= self.report_fences(faults);
         reported |= self.report_addresses();
         reported |= self.report_copies();
         reported |= self.report_replicas();
@@ -336,56 +345,12 @@ impl<'a> Simulation<'a> {
         reported
     }
 
-    /// A watchdog that only the assumed configuration has is assumed to be armed.
-    fn watchdog_wait_ms(&self, victim: NodeId) -> Option<u64> {
-        match watchdog_method(&self.before.conf, victim) {
-            Some(_) => self.state.watchdog_wait_ms(&self.conf, victim),
-            None => watchdog::wait_ms(&self.conf, self.conf.node_by_id(victim)?),
-        }
-    }
-
-    /// Ends the wait for one watchdog.
-    fn report_reset(&mut self, failing: &FailingMethods) -> bool {
-        let due = self.state.lost.iter().find_map(|(&victim, lost)| {
-            let (_, index) = lost.running.filter(|(_, index)| !failing.contains(&(victim, *index)))?;
-            self.conf.node_by_id(victim)?.methods.get(index as usize).filter(|method| method.is_watchdog())?;
-            let since = self.losses.get(&victim).map_or(self.now, |loss| loss.at);
-            Some((victim, since.plus_ms(self.watchdog_wait_ms(victim)?)))
-        });
-        let Some((victim, at)) = due else { return false };
-        let at = at.max(self.now);
-        (self.now, self.until) = (at, self.until.plus_ms(at.since_ms(self.now)));
-        self.change(|state, conf, folded| state.fold_reset(at, conf, victim, folded));
-        true
-    }
-
-    /// Ends the fencing attempts. If all methods of a node fail, its attempt never ends, because retries change nothing.
-    fn report_fences(&mut self, failing: &FailingMethods) -> bool {
-        if self.report_reset(failing) {
-            return true;
-        }
-        let (at, conf) = (self.now, &self.conf);
-        let attempts = self.state.lost.iter().filter_map(|(&victim, lost)| {
-            let (by, method) = lost.running?;
-            let methods = conf.node_by_id(victim).map_or(&[][..], |node| &node.methods);
-            let works = |index: u32| {
-                let is_watchdog = methods.get(index as usize).is_some_and(|method| method.is_watchdog());
-                let is_used = methods.get(index as usize).is_some_and(|it| self.state.may_use(conf, victim, it));
-                is_used
-                    && !failing.contains(&(victim, index))
-                    && (!is_watchdog || self.watchdog_wait_ms(victim).is_some())
-            };
-            let succeeded = works(method);
-            let is_hopeless = !succeeded && !(0..).take(methods.len()).any(works);
-            let (boot, attempt, devices) = (lost.boot.clone(), lost.attempt, Vec::new());
-            (!is_hopeless)
-                .then_some((by, FenceReport { at, victim, boot, attempt, succeeded, devices, witnessed_gone: true }))
-        });
-        let attempts: Vec<(NodeId, FenceReport)> = attempts.collect();
-        for (by, report) in &attempts {
-            self.change(|state, conf, folded| state.fold_fence_report(conf, *by, report, folded));
-        }
-        !attempts.is_empty()
+    /// Lets time pass until the node has been lost for this long.
+    pub(super) fn wait_since_loss(&mut self, node: NodeId, wait_ms: u64) {
+        let since = self.losses.get(&node).map_or(self.now, |loss| loss.at);
+        let end = since.plus_ms(wait_ms).max(self.now);
+        self.until = self.until.plus_ms(end.since_ms(self.now));
+        self.now = end;
     }
 
     /// Ends the probes of services without fencing: a lost node is silent, unless a member has heard it.

@@ -418,7 +418,7 @@ impl Engine {
         let database = state.database(conf, name);
         let is_driven_out = record.owner.is_some_and(|owner| state.standby.contains(&owner));
         if database.is_some() && is_driven_out && self.wants_to_move(state, record) && state.lost.is_empty() {
-            return Some(Reason::Database { why: DatabaseReason::NoCurrentCopy });
+            return Some(Reason::Database { why: DatabaseReason::NoCurrentCopy { commits_wait: false } });
         }
         if owner_lost.is_none() && !wants_start && !wants_to_move {
             return None;

@@ -6,18 +6,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
 use model::agents::sbd::{self, SbdUse};
 use model::conf::cluster::watchdog;
-use model::conf::types::{Conf, FenceDevice, FenceMethod, Node, Service};
+use model::conf::types::{Conf, FenceDevice, FenceInstance, FenceMethod, Node, Service};
 use model::detection::forecast::{FencingTimes, Forecast, ForecastContext, NodeFailure};
 use model::ids::{NodeId, NodeName, ServiceName, Time};
 use model::placement::why::NodeEligibility;
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
-use model::status::{Reason, Refusal};
+use model::status::{DatabaseReason, Protection, Reason, Refusal};
 use model::survival::{Fault, Survival, SurvivalQuery, WeakPoint, WeakPointCause};
 
 use crate::engine::Engine;
 use crate::policy::obstacles::{no_place, obstacle};
-use crate::report::predict::{FailingMethods, Simulation};
+use crate::report::fencing::{FenceFaults, FencingProgress};
+use crate::report::predict::Simulation;
+use crate::report::split::sides_merge;
 use crate::report::without_fencing::address_wait;
 use crate::state::replicated::node_name;
 
@@ -41,14 +43,33 @@ const SEPARATE_AGENTS: [&str; 12] = [
     "fence_scsi",
 ];
 
+/// The fence methods whose devices have failed their queries, by node and name.
+pub type SilentMethods = BTreeSet<(NodeName, String)>;
+
 /// A failure and what it takes away.
 struct Trial {
     fault: Fault,
     lost: Vec<NodeId>,
 }
 
-/// The wait for each watchdog that the members can rely on.
-type WatchdogWaits = BTreeMap<NodeId, u64>;
+/// The cluster after a failure: no side without quorum, and two if a split leaves both halves running.
+struct Aftermath<'a> {
+    sides: Vec<Simulation<'a>>,
+}
+
+impl<'a> Aftermath<'a> {
+    /// Of two sides that cannot merge, either may have to stop its services when they meet again.
+    fn serves(&self, name: &ServiceName) -> bool {
+        let count = self.sides.iter().filter(|side| serves(side, name)).count();
+        count > 0 && (count == self.sides.len() || sides_merge(&self.sides))
+    }
+
+    /// The side that explains why a service is down.
+    fn side_without(&self, name: &ServiceName) -> Option<&Simulation<'a>> {
+        let is_owner = |side: &&Simulation<'_>| runs(side, name);
+        self.sides.iter().filter(|side| !serves(side, name)).max_by_key(is_owner)
+    }
+}
 
 /// What follows for a running service when its node fails.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,12 +86,13 @@ pub struct FailoverPrediction {
 
 impl Engine {
     /// The part of `survival` that health needs. Empty without quorum.
-    pub fn outlooks(&self, now: Time) -> BTreeMap<ServiceName, FailoverPrediction> {
+    pub fn outlooks(&self, now: Time, silent: &SilentMethods) -> BTreeMap<ServiceName, FailoverPrediction> {
         let mut all: BTreeMap<ServiceName, FailoverPrediction> = BTreeMap::new();
         let Ok(before) = self.simulation(now) else { return all };
-        let (conf, armed) = (&before.conf, self.armed_watchdogs(now, &before.conf));
+        let conf = &before.conf;
+        let known = self.known_faults(conf, silent);
         let members: Vec<&Node> = conf.nodes.iter().filter(|it| before.state.members.contains_key(&it.id)).collect();
-        let mut worse = self.single_failures(&before, &members);
+        let mut worse = self.single_failures(conf, &members);
         worse.retain(|it| matches!(it.fault, Fault::PlugPulled { .. } | Fault::FenceDevice { .. }));
         for &id in before.state.members.keys() {
             let services = before.state.services.iter();
@@ -80,21 +102,21 @@ impl Engine {
                 continue;
             }
             let trial = Trial { fault: Fault::Node { node: node_name(conf, id) }, lost: vec![id] };
-            let after = self.after_failure(&before, &trial, &armed);
-            let points = weak_points(&before, after.as_ref(), &trial, &running);
-            let failing = failing_methods(conf, &trial, &armed);
-            let is_worse = |it: &&Trial| it.lost != trial.lost || failing_methods(conf, it, &armed) != failing;
+            let after = self.after_failure(&before, &trial, &known);
+            let points = weak_points(&before, &after, &trial, &running);
+            let faults = fence_faults(conf, &trial, &known);
+            let is_worse = |it: &&Trial| it.lost != trial.lost || fence_faults(conf, it, &known) != faults;
             let worse = worse.iter().filter(|it| it.lost.contains(&id)).filter(is_worse);
-            let worse: Vec<_> = worse.map(|it| (&it.fault, self.after_failure(&before, it, &armed))).collect();
+            let worse: Vec<_> = worse.map(|it| (&it.fault, self.after_failure(&before, it, &known))).collect();
             for name in running {
                 let owner_in = |it: &Simulation<'_>| Some(node_name(conf, it.state.services.get(name)?.owner?));
                 let owner = owner_in(&before);
-                let next = after.as_ref().and_then(owner_in).filter(|next| Some(next) != owner.as_ref());
+                let next = after.sides.first().and_then(owner_in).filter(|next| Some(next) != owner.as_ref());
                 let nodes = owner.as_ref().and_then(|_| self.explain(now, name)).into_iter().flat_map(|it| it.nodes);
                 let others =
                     nodes.filter(|it| matches!(it.verdict, NodeEligibility::Candidate { .. })).map(|it| it.node);
                 let standbys = next.iter().cloned().chain(others.filter(|it| Some(it) != next.as_ref())).collect();
-                let fatal = worse.iter().filter(|(_, after)| after.as_ref().is_none_or(|after| !runs(after, name)));
+                let fatal = worse.iter().filter(|(_, after)| !after.serves(name));
                 let exceptions = fatal.map(|(fault, _)| (*fault).clone()).collect();
                 let outlook = all.entry(name.clone()).or_insert(FailoverPrediction {
                     owner,
@@ -113,33 +135,34 @@ impl Engine {
 
     /// Finds the failures after which a service that runs now would stay down. This can take seconds in a large
     /// cluster, so the daemon calls it on a copy of the engine.
-    pub fn survival(&self, now: Time, query: &SurvivalQuery) -> Survival {
-        self.try_failures(now, query)
+    pub fn survival(&self, now: Time, query: &SurvivalQuery, silent: &SilentMethods) -> Survival {
+        self.try_failures(now, query, silent)
             .unwrap_or_else(|refusal| Survival { refused: Some(refusal), ..Survival::default() })
     }
 
-    fn try_failures(&self, now: Time, query: &SurvivalQuery) -> Result<Survival, Refusal> {
+    fn try_failures(&self, now: Time, query: &SurvivalQuery, silent: &SilentMethods) -> Result<Survival, Refusal> {
         let mut before = self.simulation(now)?;
         if let Some(refusal) = query.conf.as_ref().and_then(|text| before.switch(text)) {
             return Err(refusal);
         }
-        before.settle(&FailingMethods::new());
-        let running: Vec<&ServiceName> = before.state.services.keys().filter(|name| runs(&before, name)).collect();
+        let known = self.known_faults(&before.conf, silent);
+        before.settle(&FenceFaults::default());
+        before.fencing = FencingProgress::default();
+        let running: Vec<&ServiceName> = before.state.services.keys().filter(|name| serves(&before, name)).collect();
         let members: Vec<&Node> =
             before.conf.nodes.iter().filter(|node| before.state.members.contains_key(&node.id)).collect();
-        let mut trials = self.single_failures(&before, &members);
+        let mut trials = self.single_failures(&before.conf, &members);
         if query.pairs {
             trials.extend(pairs(&members, running.len())?);
         }
         let mut survival = Survival { services: running.len(), ..Survival::default() };
-        let armed = self.armed_watchdogs(now, &before.conf);
         for trial in trials {
-            let after = self.after_failure(&before, &trial, &armed);
+            let after = self.after_failure(&before, &trial, &known);
             if let Fault::Node { node } = &trial.fault {
                 let node = before.conf.node(node).into_iter();
-                survival.forecasts.extend(node.flat_map(|node| forecasts(&before, after.as_ref(), node, &armed)));
+                survival.forecasts.extend(node.flat_map(|node| forecasts(&before, after.sides.first(), node)));
             }
-            let mut found = weak_points(&before, after.as_ref(), &trial, &running);
+            let mut found = weak_points(&before, &after, &trial, &running);
             if let ([lost], false) = (trial.lost.as_slice(), found.is_empty()) {
                 // What the failure of the node alone does is listed once.
                 let alone = Fault::Node { node: node_name(&before.conf, *lost) };
@@ -153,8 +176,7 @@ impl Engine {
         Ok(survival)
     }
 
-    fn single_failures(&self, before: &Simulation<'_>, members: &[&Node]) -> Vec<Trial> {
-        let conf = &before.conf;
+    fn single_failures(&self, conf: &Conf, members: &[&Node]) -> Vec<Trial> {
         let of_node = |node: &&Node| Trial { fault: Fault::Node { node: node.name.clone() }, lost: vec![node.id] };
         let mut trials: Vec<Trial> = members.iter().map(of_node).collect();
         let unplugged =
@@ -188,10 +210,9 @@ impl Engine {
         if let Some(device) = &conf.qdevice {
             trials.push(Trial { fault: Fault::Witness { host: device.host.clone() }, lost: Vec::new() });
         }
-        if conf.nodes.len() > 1 && conf.nodes.iter().all(|node| node.altname.is_some()) {
-            trials.extend([0, 1].map(|number| Trial { fault: Fault::Link { number }, lost: Vec::new() }));
-        } else if conf.nodes.len() > 1 {
-            trials.push(Trial { fault: Fault::Link { number: 0 }, lost: self.losers_of_split(before, members) });
+        if conf.nodes.len() > 1 {
+            let links = if has_second_link(conf) { 0..2 } else { 0..1 };
+            trials.extend(links.map(|number| Trial { fault: Fault::Link { number }, lost: Vec::new() }));
         }
         trials
     }
@@ -219,61 +240,57 @@ impl Engine {
         trials.collect()
     }
 
-    /// Without a link, every node is alone. Of those that keep quorum, the one with the most services fences the others
-    /// first (`policy::fencing`).
-    fn losers_of_split(&self, before: &Simulation<'_>, members: &[&Node]) -> Vec<NodeId> {
-        let ids = members.iter().map(|node| node.id);
-        let quorate = ids.clone().filter(|id| self.keeps_quorum(&before.conf, &[*id], true));
-        let winner = quorate.min_by_key(|id| (std::cmp::Reverse(before.state.owned_by(*id).count()), *id));
-        ids.filter(|id| Some(*id) != winner).collect()
-    }
-
-    /// A watchdog that only a new configuration has is expected to work.
-    fn armed_watchdogs(&self, now: Time, conf: &Conf) -> WatchdogWaits {
-        if !watchdog::is_used(conf) {
-            return WatchdogWaits::new();
-        }
-        let status = self.status(now);
-        let wait = |node: &Node| {
-            let configured_ms = watchdog::wait_ms(conf, node)?;
-            let active = self.joined.as_ref().and_then(|joined| joined.conf.node(&node.name)?.watchdog());
-            if active != node.watchdog() {
-                return Some((node.id, configured_ms));
+    /// A method that a new configuration changes is expected to work. A hypervisor that fails a query now would not
+    /// report a lost guest as gone, either.
+    fn known_faults(&self, conf: &Conf, silent: &SilentMethods) -> FenceFaults {
+        let mut faults = FenceFaults::default();
+        for node in &conf.nodes {
+            let active = self.conf().and_then(|active| active.node(&node.name));
+            for (index, method) in (0..).zip(&node.methods) {
+                let is_unchanged = active.is_some_and(|active| active.methods.contains(method));
+                if is_unchanged && silent.contains(&(node.name.clone(), method.name.clone())) {
+                    faults.methods.insert((node.id, index));
+                    faults.unconfirmed_guests.extend(method.devices.iter().any(is_hypervisor).then_some(node.id));
+                }
             }
-            Some((node.id, status.node(&node.name)?.watchdog.as_ref()?.wait_ms))
-        };
-        conf.nodes.iter().filter_map(wait).collect()
+        }
+        faults
     }
 
-    /// The cluster after a failure; `None` if it has lost quorum.
-    fn after_failure<'a>(
-        &self,
-        before: &Simulation<'a>,
-        trial: &Trial,
-        armed: &WatchdogWaits,
-    ) -> Option<Simulation<'a>> {
+    fn after_failure<'a>(&self, before: &Simulation<'a>, trial: &Trial, known: &FenceFaults) -> Aftermath<'a> {
+        let faults = fence_faults(&before.conf, trial, known);
+        if matches!(trial.fault, Fault::Link { .. }) && !has_second_link(&before.conf) {
+            return Aftermath { sides: self.sides_of_split(before, &faults) };
+        }
         let mut after = before.clone();
         after.lose_all(&trial.lost);
         let has_witness = !matches!(trial.fault, Fault::Witness { .. });
         if after.state.members.is_empty() || !self.keeps_quorum(&after.conf, &after.ring, has_witness) {
-            return None;
+            return Aftermath { sides: Vec::new() };
         }
-        after.settle(&failing_methods(&before.conf, trial, armed));
-        Some(after)
+        after.settle(&faults);
+        Aftermath { sides: vec![after] }
     }
+}
+
+fn has_second_link(conf: &Conf) -> bool {
+    conf.nodes.iter().all(|node| node.altname.is_some())
+}
+
+fn is_hypervisor(device: &FenceInstance) -> bool {
+    switches_guests(&device.agent)
 }
 
 fn weak_points(
     before: &Simulation<'_>,
-    after: Option<&Simulation<'_>>,
+    after: &Aftermath<'_>,
     trial: &Trial,
     running: &[&ServiceName],
 ) -> Vec<WeakPoint> {
     let mut found: Vec<WeakPoint> = Vec::new();
-    let down: BTreeSet<&ServiceName> =
-        running.iter().copied().filter(|name| after.is_none_or(|after| !runs(after, name))).collect();
+    let down: BTreeSet<&ServiceName> = running.iter().copied().filter(|name| !after.serves(name)).collect();
     for &service in &down {
-        let cause = match (&trial.fault, after) {
+        let cause = match (&trial.fault, after.side_without(service)) {
             (Fault::SbdDisk { .. }, _) => WeakPointCause::OnlySbdDisk,
             (_, Some(after)) => weakness(after, service, &down),
             (_, None) => no_quorum(before),
@@ -287,16 +304,11 @@ fn weak_points(
 }
 
 /// `after`: the cluster without the node.
-fn forecasts(
-    before: &Simulation<'_>,
-    after: Option<&Simulation<'_>>,
-    node: &Node,
-    armed: &WatchdogWaits,
-) -> [Forecast; 3] {
+fn forecasts(before: &Simulation<'_>, after: Option<&Simulation<'_>>, node: &Node) -> [Forecast; 3] {
     let given = after.filter(|after| !after.state.lost.contains_key(&node.id)).map(|after| ForecastContext {
         remaining: after.state.members.len(),
         delay_ms: after.first_fencing_ms(before),
-        watchdog_wait_ms: armed.get(&node.id).copied(),
+        watchdog_wait_ms: before.state.watchdog_wait_ms(&before.conf, node.id),
     });
     let owned = Vec::from_iter(before.state.owned_by(node.id).filter_map(|name| before.conf.service(name)));
     let moves_unfenced = |it: &&Service| it.skips_fencing && after.is_some_and(|after| runs(after, &it.name));
@@ -344,27 +356,32 @@ fn pairs(members: &[&Node], services: usize) -> Result<Vec<Trial>, Refusal> {
     Ok(trials)
 }
 
-/// The methods that use the failed device or a watchdog that is not armed, and those that the failure itself defeats.
-fn failing_methods(conf: &Conf, trial: &Trial, armed: &WatchdogWaits) -> FailingMethods {
+/// Adds the methods that use the failed device, and those that the failure itself defeats.
+fn fence_faults(conf: &Conf, trial: &Trial, known: &FenceFaults) -> FenceFaults {
     let is_broken = |name: &str| matches!(&trial.fault, Fault::FenceDevice { device, .. } if device == name);
     let failure =
         if matches!(trial.fault, Fault::PlugPulled { .. }) { NodeFailure::PlugPulled } else { NodeFailure::PowerOff };
     let is_host = matches!(&trial.fault, Fault::FenceDevice { guests, .. } if !guests.is_empty());
-    let mut failing = FailingMethods::new();
-    for node in trial.lost.iter().filter_map(|id| conf.node_by_id(*id)) {
-        // vCenter can keep reporting the last state of a guest whose host is gone, and "on" suspends the watchdog.
-        let stays_on = is_host && node.hypervisors().iter().any(|one| one.agent.starts_with("fence_vmware"));
-        let fails = |method: &FenceMethod| {
-            let is_disarmed = method.is_watchdog() && (stays_on || !armed.contains_key(&node.id));
-            let needs_host = is_host && method.devices.iter().any(|one| switches_guests(&one.agent));
-            is_disarmed
-                || needs_host
-                || failure.defeats(method)
-                || method.devices.iter().any(|one| is_broken(&one.device))
-        };
-        failing.extend((0..).zip(&node.methods).filter(|(_, method)| fails(method)).map(|(at, _)| (node.id, at)));
+    let fails = |method: &FenceMethod| {
+        failure.defeats(method)
+            || method.devices.iter().any(|one| is_broken(&one.device) || (is_host && is_hypervisor(one)))
+    };
+    let mut faults = known.clone();
+    // In a split, any node may be fenced.
+    for node in conf.nodes.iter().filter(|node| trial.lost.is_empty() || trial.lost.contains(&node.id)) {
+        faults.methods.extend((0..).zip(&node.methods).filter(|(_, it)| fails(it)).map(|(at, _)| (node.id, at)));
+        // vCenter can keep reporting the last state of a guest whose host is gone.
+        if is_host && node.hypervisors().iter().any(|one| one.agent.starts_with("fence_vmware")) {
+            faults.unconfirmed_guests.insert(node.id);
+        }
     }
-    failing
+    faults
+}
+
+/// Whether the service runs, and its database accepts commits.
+fn serves(simulation: &Simulation<'_>, name: &ServiceName) -> bool {
+    let database = simulation.state.database(&simulation.conf, name);
+    runs(simulation, name) && database.is_none_or(|it| it.protection() != Protection::CommitsWait)
 }
 
 /// Whether the service runs on a member: as its owner, or as a copy.
@@ -397,6 +414,10 @@ fn weakness(after: &Simulation<'_>, service: &ServiceName, down: &BTreeSet<&Serv
             (false, true) => WeakPointCause::RebootRequired { node },
             (false, false) => WeakPointCause::FencingFails { node },
         };
+    }
+    if let Some(database) = state.database(conf, service).filter(|_| runs(after, service)) {
+        let why = database.obstacle().unwrap_or(DatabaseReason::NoCurrentCopy { commits_wait: true });
+        return WeakPointCause::Blocked { reason: Reason::Database { why } };
     }
     let reason_of = |name: &ServiceName| {
         let (record, configured) = (state.services.get(name)?, conf.service(name)?);

@@ -27,7 +27,7 @@ use crate::http::request_body::JsonBody;
 use node::agents::catalogue::mask;
 use node::atomic_files::off_loop;
 use node::corosync::conf;
-use node::fencing::{ipmi_password, silent_devices};
+use node::fencing::ipmi_password;
 use node::process::{Run, capture};
 use node::secrets::ResolvedArguments;
 
@@ -59,9 +59,15 @@ pub(crate) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
     let run = Run { program: &program, arguments: &[], environment: &environment, stdin: input.as_bytes(), wait: WAIT };
     let mut ended = run.end().await?;
     let mut output = mask(&format!("{}{}", ended.stdout, ended.stderr), &arguments, &secrets);
-    // rgmanager would otherwise report a repaired device until its next query, hours later.
-    let may_be_repaired = ended.code == Some(0) && !silent_devices::read(&app.options.socket).is_empty();
-    if test.action == FenceTestAction::Status && (ended.code == Some(STATUS_OFF) || may_be_repaired) {
+    if test.action == FenceTestAction::Status && ended.code != Some(STATUS_OFF) {
+        let ask = SocketRequest::DeviceQueried {
+            agent: test.agent.clone(),
+            arguments: test.arguments.clone(),
+            has_answered: ended.code == Some(0),
+        };
+        // Otherwise the next regular query finds a failure or a repair, up to hours later.
+        let _ = app.rgmanager.ask(&ask, WAIT.saturating_sub(ended.duration)).await;
+    } else if test.action == FenceTestAction::Status {
         let ask = SocketRequest::VerifyOff { agent: test.agent.clone(), arguments: test.arguments.clone() };
         // Without rgmanager, or with an older one, nothing contradicts the device.
         if let Ok(Reply::Disproved { text }) = app.rgmanager.ask(&ask, WAIT.saturating_sub(ended.duration)).await {

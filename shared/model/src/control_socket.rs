@@ -25,6 +25,9 @@ pub const CHECK_LIMIT: Duration = Duration::from_secs(60);
 /// Timeout for `SocketRequest::VerifyOff`: a query of slow devices, and a failure that corosync has not noticed yet.
 pub const VERIFY_LIMIT: Duration = Duration::from_secs(90);
 
+/// How long the reply to `SocketRequest::DeviceQueried` waits for the new result.
+pub const REPEATED_QUERY_LIMIT: Duration = Duration::from_secs(30);
+
 /// Longest line either side accepts. A cluster.conf of 1 MiB with every byte escaped fits.
 pub const LINE_MAX_BYTES: usize = 8 * 1024 * 1024;
 
@@ -68,6 +71,9 @@ pub enum SocketRequest {
     /// A fence device with this agent and these arguments has reported "off". The member queries it again, and checks
     /// whether its node still runs → `Reply::Disproved` or `Reply::Done`.
     VerifyOff { agent: String, arguments: Vec<(String, String)> },
+    /// Another program has queried this fence device. If the members have got another result, they query it again →
+    /// `Reply::Done` when the status has the new one.
+    DeviceQueried { agent: String, arguments: Vec<(String, String)>, has_answered: bool },
     /// Repeat the trials of all running services now → `Reply::Done` when the status has their results.
     Try,
     /// What would keep a service from starting with the files that this node has now → `Reply::Failures`.

@@ -75,6 +75,8 @@ pub enum Feature {
     WithoutFencing,
     /// The recovery of a service that keeps failing right after its start slows down.
     RecoveryPauses,
+    /// Members query a fence device again when a command has got another result from it.
+    RepeatedQueries,
     /// All members leave together, and no service moves.
     ClusterStop,
     /// A virtual machine leaves its node only after the target has confirmed that it expects it.
@@ -193,7 +195,7 @@ impl Feature {
             | Self::Deployments
             | Self::VolumeStore => 11,
             Self::ComparedPrograms | Self::FirstStartWithoutNodes => 12,
-            Self::ClusterStop | Self::CleanLeaves | Self::ExpectedGuests => 12,
+            Self::ClusterStop | Self::CleanLeaves | Self::ExpectedGuests | Self::RepeatedQueries => 12,
             Self::DataIdentity | Self::MergedHalves | Self::RecoveryPauses | Self::WithoutFencing => 12,
         }
     }

@@ -12,7 +12,7 @@ use crate::placement::prerequisites::is_lack;
 use crate::rhel6_text::ServiceState;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
-use crate::status::{ClusterStatus, Reason, Refusal};
+use crate::status::{ClusterStatus, DatabaseReason, Reason, Refusal};
 pub use crate::status::{Fault, WeakPoint, WeakPointCause};
 
 /// Which failures to try, and with which configuration.
@@ -49,11 +49,13 @@ pub struct Survival {
 }
 
 impl Survival {
-    /// Corrects the engine's result, which assumes that every start and every fence device works.
+    /// Corrects the engine's result, which assumes that every start works.
     pub fn add_evidence(&mut self, status: &ClusterStatus) {
         let is_down = |state| matches!(state, ServiceState::Stopped | ServiceState::Failed | ServiceState::Recoverable);
         self.some_are_down = status.services.iter().any(|it| is_down(it.state) && it.cut_off_owner().is_none());
-        let Some(cluster) = status.evidence.as_ref().filter(|_| self.refused.is_none()) else { return };
+        if status.evidence.is_none() || self.refused.is_some() {
+            return;
+        }
         let doubts = Vec::from_iter(status.services.iter().flat_map(|service| status.doubts(service)));
         let count = BTreeSet::from_iter(doubts.iter().map(Sentence::text)).len().saturating_sub(1);
         self.unless = doubts.into_iter().next().map(|problem| match count {
@@ -62,10 +64,8 @@ impl Survival {
         });
         for service in &status.services {
             let (Some(node), Some(evidence)) = (&service.owner, &service.evidence) else { continue };
-            let silent_method = cluster.fails_to_fence(node).filter(|_| !evidence.skips_fencing);
-            let unfenced = silent_method.map(|_| WeakPointCause::FencingFails { node: node.clone() });
             let blocked = |why: Sentence| WeakPointCause::Blocked { reason: Reason::Excluded { why: why.into() } };
-            let Some(cause) = unfenced.or_else(|| evidence.failed_everywhere().map(blocked)) else { continue };
+            let Some(cause) = evidence.failed_everywhere().map(blocked) else { continue };
             let failure = Fault::Node { node: node.clone() };
             if self.weak_points.iter().any(|it| it.failure == failure && it.services.contains(&service.name)) {
                 continue;
@@ -75,9 +75,6 @@ impl Survival {
                 Some(point) => point.services.push(service.name.clone()),
                 None => self.weak_points.insert(0, WeakPoint { failure, services: vec![service.name.clone()], cause }),
             }
-        }
-        for forecast in &mut self.forecasts {
-            forecast.recovery.take_if(|it| it.uses_fencing() && cluster.fails_to_fence(&forecast.node).is_some());
         }
     }
 
@@ -180,6 +177,9 @@ impl WeakPoint {
                 sentence!("No other node of the restricted failover domain {domain} is available.", domain)
             }
             WeakPointCause::NoOtherNode { domain: None } => sentence!("No other node is available."),
+            WeakPointCause::Blocked { reason } if is_lack_of_standby(reason) => {
+                sentence!("Commits wait for a standby, and none is left.")
+            }
             // A failed trial never prevents a failover.
             WeakPointCause::Blocked { reason: Reason::Excluded { why } } if is_of_trial(why) => {
                 sentence!("The recovery may fail: {why}.", why)
@@ -231,6 +231,9 @@ impl WeakPoint {
             (WeakPointCause::NoOtherNode { domain: Some(domain) }, _) => {
                 sentence!("Add a node to failover domain {domain}, or bring its other nodes back.", domain)
             }
+            (WeakPointCause::Blocked { reason }, _) if is_lack_of_standby(reason) => {
+                sentence!("Give the database another standby, or let the primary continue alone with `mode=sync`.")
+            }
             (WeakPointCause::Blocked { reason: Reason::Frozen }, _) => {
                 sentence!("Unfreeze the service after maintenance.")
             }
@@ -251,6 +254,10 @@ impl WeakPoint {
             }
         }
     }
+}
+
+fn is_lack_of_standby(reason: &Reason) -> bool {
+    matches!(reason, Reason::Database { why: DatabaseReason::NoCurrentCopy { commits_wait: true } })
 }
 
 /// Of the reasons that exclude a node, only `failed_trial` has this value, in every release.

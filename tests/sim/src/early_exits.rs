@@ -11,6 +11,9 @@ const PAUSE_MS: u64 = 9_000;
 /// The service may fail six times and then once on each of nine nodes, each time after two restarts of a part.
 const QUICK_EXITS_MAX: u32 = 3 * (6 + 9) + 3;
 
+/// Long enough for more than `QUICK_EXITS_MAX` exits without a pause.
+const WATCH_MS: u64 = 120_000;
+
 /// The resource that exits, and how often it has.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct EarlyExits {
@@ -25,8 +28,24 @@ impl Sim {
     pub(crate) fn draw_early_exits(&mut self) {
         let scripts = self.nodes.values().flat_map(|node| &node.running).map(|(_, resource)| resource.clone());
         let scripts: Vec<ResourceName> = scripts.filter(|name| name.as_str().starts_with("script:")).collect();
-        if let Some(resource) = self.rng.pick(&scripts).cloned().filter(|_| !self.had_older_member) {
+        let expects_pauses = !self.had_older_member || self.expects_pauses_of_older;
+        if let Some(resource) = self.rng.pick(&scripts).cloned().filter(|_| expects_pauses) {
             self.begin_early_exits(&resource);
+        }
+    }
+
+    /// Called at rest. Within a seed, other faults and requests end most series of exits too soon, so this lets a server
+    /// exit in a copy of the world, undisturbed.
+    pub(crate) fn check_recovery_pauses(&mut self) {
+        let mut world = self.calm_copy();
+        world.draw_early_exits();
+        let until = world.now + WATCH_MS;
+        while world.early_exits.is_some() && world.violation.is_none() && world.now < until {
+            world.step();
+        }
+        if world.violation.is_some() {
+            self.trace = world.trace;
+            self.violation = world.violation;
         }
     }
 

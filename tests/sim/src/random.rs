@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use engine::law;
 use model::ids::{NodeId, ServiceName};
 
+use crate::checks::survival::FailureSample;
 use crate::conf::{STORE, Spec};
 use crate::databases::{Habits, Shortcut};
 use crate::rng::Rng;
@@ -20,6 +21,12 @@ const HEAL_BOUND_MS: u64 = 400_000;
 
 /// More steps than this in one seed indicate a livelock.
 const STEPS_MAX: u64 = 120_000;
+
+/// One of so many seeds ends with a server that exits after each start.
+const PAUSES_EVERY: u64 = 25;
+
+/// That of 0.5.0.
+const PROTOCOL_WITHOUT_PAUSES: u8 = 11;
 
 /// The result of a seed.
 #[derive(Debug, Clone, Default)]
@@ -50,6 +57,10 @@ pub enum Defect {
     HiddenNeeds,
     /// Services with a disk fail over without fencing.
     UnfencedDisks,
+    /// All members speak protocol 11, whose recoveries have no pauses.
+    RecoveryWithoutPauses,
+    /// The prediction assumes that the hypervisor of a guest answers, although its queries fail.
+    IgnoredQueries,
 }
 
 /// How to run a seed.
@@ -57,6 +68,7 @@ pub enum Defect {
 pub struct Options {
     pub restriction: Restriction,
     pub defect: Option<Defect>,
+    pub failures: FailureSample,
     pub trace: bool,
 }
 
@@ -76,6 +88,8 @@ impl Options {
             Defect::LateWatchdogs(_) => &["watchdogs"],
             Defect::HiddenNeeds => &["copies"],
             Defect::UnfencedDisks => &["without-fencing", "split"],
+            Defect::RecoveryWithoutPauses => &["early-exits"],
+            Defect::IgnoredQueries => &["guests"],
         };
         self.restriction.with.extend(revealing);
         // A lost commit must be due to the defect.
@@ -89,7 +103,15 @@ impl Options {
 pub fn run_seed(seed: u64, options: &Options) -> SeedResult {
     let rows = options.restriction.draw(seed);
     let (mut sim, spec) = set_up(seed, &rows, options);
+    let has_settled = spec.shortcut.is_none();
     live(&mut sim, spec, &rows);
+    if sim.violation.is_none() && has_settled {
+        sim.check_survival(seed, options.failures, options.defect == Some(Defect::IgnoredQueries));
+    }
+    let watches_pauses = seed.is_multiple_of(PAUSES_EVERY) || options.defect == Some(Defect::RecoveryWithoutPauses);
+    if sim.violation.is_none() && has_settled && watches_pauses {
+        sim.check_recovery_pauses();
+    }
     if options.trace && sim.violation.is_some() {
         sim.tell_everything();
     }
@@ -134,6 +156,9 @@ fn set_up(seed: u64, rows: &[&Row], options: &Options) -> (Sim, Spec) {
             add(&mut spec, &mut rng);
         }
     }
+    if options.defect == Some(Defect::RecoveryWithoutPauses) {
+        spec.protocols = vec![PROTOCOL_WITHOUT_PAUSES; spec.nodes as usize];
+    }
     let hides_needs = options.defect == Some(Defect::HiddenNeeds);
     spec.services.iter_mut().for_each(|service| service.needs_store &= !hides_needs);
     let (params, conf) = (Params::draw(spec.nodes == 2, &mut rng), spec.render(false));
@@ -146,6 +171,7 @@ fn set_up(seed: u64, rows: &[&Row], options: &Options) -> (Sim, Spec) {
     }
     // The comparison doubles the run time of a seed, and seeds with watchdogs are the longest.
     sim.compares = seed.is_multiple_of(if spec.watchdogs { 12 } else { 4 });
+    sim.expects_pauses_of_older = options.defect == Some(Defect::RecoveryWithoutPauses);
     sim.checks_rules = spec.rules.is_some();
     sim.hidden_need = hides_needs.then(|| ServiceName::parse(STORE));
     for (index, node) in sim.nodes.values_mut().enumerate() {

@@ -319,6 +319,8 @@ pub struct Sim {
     pub(crate) early_exits: Option<crate::early_exits::EarlyExits>,
     /// A daemon of an older release has run.
     pub(crate) had_older_member: bool,
+    /// Servers exit after each start beside older members, too.
+    pub(crate) expects_pauses_of_older: bool,
     /// Services whose stop has gone wrong on a node, by instance.
     pub(crate) failed_stops: BTreeSet<(NodeId, ServiceName)>,
     /// Every service needs the copies of this one, whatever cluster.conf says.
@@ -413,6 +415,7 @@ impl Sim {
             histories_lost: false,
             early_exits: None,
             had_older_member: false,
+            expects_pauses_of_older: false,
             failed_stops: BTreeSet::new(),
             hidden_need: None,
             checks_rules: false,
@@ -852,7 +855,7 @@ impl Sim {
         self.note(|| format!("  n{node} is told ring {ring_seq} is {}quorate", if quorate { "" } else { "not " }));
         let has_device = self.databases.has_device;
         let expected = u32::try_from(self.nodes.len() + usize::from(has_device)).ok();
-        let (votes, votes_expected) = (Some(votes + u32::from(has_device && quorate)), expected);
+        let (votes, votes_expected) = (Some(votes + u32::from(self.has_voting_device() && quorate)), expected);
         self.happen(node, Event::QuorumChanged { ring_seq, quorate, votes, votes_expected, members: Vec::new() });
     }
 

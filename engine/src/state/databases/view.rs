@@ -219,7 +219,7 @@ impl DatabaseView<'_> {
             return Some(if may_run {
                 DatabaseReason::Reports { nodes: awaited }
             } else {
-                DatabaseReason::NoCurrentCopy
+                DatabaseReason::NoCurrentCopy { commits_wait: false }
             });
         }
         let is_there = |node: &NodeId| {

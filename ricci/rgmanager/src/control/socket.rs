@@ -111,6 +111,12 @@ pub enum Question {
         arguments: Vec<(String, String)>,
         reply: oneshot::Sender<Option<Sentence>>,
     },
+    DeviceQueried {
+        agent: String,
+        arguments: Vec<(String, String)>,
+        has_answered: bool,
+        reply: oneshot::Sender<()>,
+    },
     Attributes {
         reply: oneshot::Sender<Attributes>,
     },
@@ -371,6 +377,10 @@ impl ControlState {
                 let why = self.ask(client, late, |reply| Question::VerifyOff { agent, arguments, reply }).await?;
                 Ok(why.flatten().map_or(Reply::Done, |why| Reply::Disproved { text: why.text() }))
             }
+            SocketRequest::DeviceQueried { agent, arguments, has_answered } => {
+                let question = |reply| Question::DeviceQueried { agent, arguments, has_answered, reply };
+                Ok(or_ended(self.ask(client, late, question).await?.map(|()| Reply::Done)))
+            }
             SocketRequest::Try => Ok(match self.ask(client, late, |reply| Question::Try { reply }).await? {
                 Some(false) => {
                     Reply::Error { text: "some checks have not finished yet; their last results are shown".into() }
@@ -526,6 +536,7 @@ fn needs_root(ask: &SocketRequest) -> bool {
         | SocketRequest::CheckConf { .. }
         | SocketRequest::FenceNode { .. }
         | SocketRequest::VerifyOff { .. }
+        | SocketRequest::DeviceQueried { .. }
         | SocketRequest::StopCluster { .. }
         | SocketRequest::Leave => true,
     }

@@ -3,15 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::FailoverPrediction;
+use engine::{FailoverPrediction, SilentMethods};
 use management::health::diagnosis::facts::NodeFacts;
 use management::health::diagnosis::{hazards, no_heartbeats};
 use management::health::slow_board_hazard;
+use model::agents::fence_targets::switches_guests;
 use model::agents::sbd;
 use model::attributes::Values;
 use model::conf::services::start_order;
 use model::conf::services::without_fencing::detects_hanging_owner;
-use model::conf::types::{Conf, FenceMethod, Service};
+use model::conf::types::{Conf, FenceMethod, Node, Service};
 use model::detection::fast_detection;
 use model::ids::{ConfVersion, NodeName, ServiceName, Time};
 use model::rhel6_text::ServiceState;
@@ -87,6 +88,8 @@ struct TrackedService {
 pub(crate) struct EvidenceLedger {
     pub(crate) members: BTreeMap<NodeName, Member>,
     pub(crate) outlooks: BTreeMap<ServiceName, FailoverPrediction>,
+    /// The fence methods that were silent when `outlooks` were made.
+    pub(crate) predicted_with: SilentMethods,
     /// Of this node.
     pub(crate) failed_runs: FailedRuns,
     services: BTreeMap<ServiceName, TrackedService>,
@@ -129,6 +132,16 @@ impl EvidenceLedger {
     /// The last results of the queries of all members.
     pub(crate) fn fence_answers(&self) -> impl Iterator<Item = &FenceEvidence> {
         self.members.values().flat_map(|member| &member.fencing)
+    }
+
+    pub(crate) fn silent_methods(&self) -> SilentMethods {
+        let silent = self.fence_answers().filter(|answer| answer.state == FenceState::Silent);
+        silent.map(|answer| (answer.node.clone(), answer.method.clone())).collect()
+    }
+
+    /// Whether the last prediction had the present answers of the fence devices.
+    pub(crate) fn is_prediction_current(&self) -> bool {
+        self.predicted_with == self.silent_methods()
     }
 
     /// All nodes that can take over the service, best first.
@@ -344,12 +357,15 @@ impl EvidenceLedger {
             start_alone_ms: conf.start_alone_ms(),
         };
         for node in status.nodes.iter().filter(|node| node.member == Membership::Member) {
-            let methods = conf.node(&node.name).into_iter().flat_map(|node| &node.methods);
+            let Some(configured) = conf.node(&node.name) else { continue };
+            let methods = configured.methods.iter().filter(|it| !it.is_watchdog() || self.may_use_watchdog(configured));
             cluster.fencing.extend(methods.filter_map(|method| self.of_method(node, method, status.at)));
         }
         cluster.hazards.extend(cluster.fencing.iter().filter_map(|method| slow_board_hazard(conf, method)));
+        let is_current = self.is_prediction_current();
         for service in &mut status.services {
             let evidence = conf.service(&service.name).and_then(|it| self.of_service(service, it, &cluster, status.at));
+            let evidence = evidence.map(|it| if is_current { it } else { without_prediction(it) });
             service.evidence = evidence.filter(|_| service.is_enabled()).map(Box::new);
         }
         self.has_begun |= !status.services.is_empty();
@@ -366,6 +382,16 @@ impl EvidenceLedger {
             all.extend(unheard.map(|other| no_heartbeats(node, other, port)));
         }
         all
+    }
+
+    /// The watchdog of a guest proves nothing while its hypervisor does not answer (law 2).
+    fn may_use_watchdog(&self, node: &Node) -> bool {
+        let has_answered = |method: &FenceMethod| {
+            self.fence_answers().any(|it| it.node == node.name && it.method == method.name && it.works())
+        };
+        let mut with_hypervisor =
+            node.methods.iter().filter(|it| it.devices.iter().any(|it| switches_guests(&it.agent)));
+        node.hypervisors().is_empty() || with_hypervisor.any(has_answered)
     }
 
     fn of_method(&self, node: &NodeStatus, method: &FenceMethod, now: Time) -> Option<FenceEvidence> {
@@ -438,6 +464,10 @@ impl EvidenceLedger {
             if is_unserved && service.owner.is_some() { limit_ms(configured) } else { UNSERVED_LIMIT_MS };
         Some(evidence)
     }
+}
+
+fn without_prediction(evidence: ServiceEvidence) -> ServiceEvidence {
+    ServiceEvidence { is_predicted: false, weak_point: None, exceptions: Vec::new(), ..evidence }
 }
 
 /// Timeouts in cluster.conf show that a start or stop is expected to take long.

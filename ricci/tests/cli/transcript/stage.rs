@@ -379,6 +379,7 @@ fn told(ask: &SocketRequest) -> Option<String> {
         | SocketRequest::TestFiles { .. }
         | SocketRequest::CheckConf { .. }
         | SocketRequest::VerifyOff { .. }
+        | SocketRequest::DeviceQueried { .. }
         | SocketRequest::ExplainNode { .. }
         | SocketRequest::Predict { .. } => None,
     }
@@ -439,7 +440,10 @@ fn part(status: ClusterStatus, in_force: Arc<Mutex<PathBuf>>) -> Part {
             }
             SocketRequest::FenceNode { node, operation } => Reply::Fence { attempts: fenced(node, *operation) },
             SocketRequest::CheckConf { .. } => Reply::Findings { findings: Vec::new() },
-            SocketRequest::VerifyOff { .. } | SocketRequest::Try | SocketRequest::TestFiles { .. } => Reply::Done,
+            SocketRequest::VerifyOff { .. }
+            | SocketRequest::DeviceQueried { .. }
+            | SocketRequest::Try
+            | SocketRequest::TestFiles { .. } => Reply::Done,
             SocketRequest::Attributes => Reply::Attributes { attributes: Box::default() },
             SocketRequest::Leave | SocketRequest::StopCluster { .. } | SocketRequest::SetAttribute { .. } => {
                 Reply::Done

@@ -7,8 +7,8 @@ use model::rhel6_text::shell_word;
 use model::sentence;
 use model::sentence::{Sentence, Text};
 use model::status::{
-    CheckCode, CheckResult, CheckState, ClusterStatus, Failure, Fault, FenceEvidence, NodeReadiness, NodeTrial,
-    ServiceStatus,
+    CheckCode, CheckResult, CheckState, ClusterEvidence, ClusterStatus, Failure, Fault, FenceEvidence, NodeReadiness,
+    NodeTrial, ServiceStatus, WeakPointCause,
 };
 
 use super::questions::{LastRun, ReadinessAnswer, ReadinessStatus};
@@ -28,6 +28,10 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Readi
     if service.copies && service.ready.iter().filter(is_online).count() == 1 {
         return ReadinessStatus::No.because(sentence!("No other node is available."), None);
     }
+    if let Some(method) = blocking_method(cluster, service) {
+        let check = method.check();
+        return ReadinessAnswer { checks: vec![check.clone()], ..ReadinessStatus::No.because(check.text, method.at) };
+    }
     if !evidence.is_predicted {
         return unknown(sentence!("there is no prediction yet"));
     }
@@ -41,10 +45,6 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Readi
             ..ReadinessStatus::Yes.because(sentence!("another copy keeps running"), None)
         };
     };
-    if let Some(method) = cluster.fails_to_fence(node).filter(|_| !evidence.skips_fencing) {
-        let check = method.check();
-        return ReadinessAnswer { checks: vec![check.clone()], ..ReadinessStatus::No.because(check.text, method.at) };
-    }
     if let Some(why) = evidence.failed_everywhere() {
         let checks = evidence.standbys.iter().flat_map(NodeTrial::results).chain(evidence.moving_fault()).collect();
         return ReadinessAnswer {
@@ -73,6 +73,17 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Readi
     let at = trial.at.into_iter().chain(method.and_then(|method| method.at)).min();
     let answer = ReadinessStatus::Yes.because(Text::clauses([first].into_iter().chain(passed).chain(last)), at);
     ReadinessAnswer { unless, checks, last_run: Some(last_run(service, trial)), ..answer }
+}
+
+/// The silent fence method because of which the service would stay down.
+pub(super) fn blocking_method<'a>(cluster: &'a ClusterEvidence, service: &ServiceStatus) -> Option<&'a FenceEvidence> {
+    let evidence = service.evidence.as_ref()?;
+    match evidence.weak_point.as_ref().map(|point| &point.cause) {
+        Some(WeakPointCause::FencingFails { node }) => cluster.silent_method(node),
+        Some(_) => None,
+        // The prediction follows a moment after the query.
+        None => cluster.fails_to_fence(service.owner.as_ref().filter(|_| !evidence.skips_fencing)?),
+    }
 }
 
 /// Why a node may be unable to take over a service, and whether that is certain. An accepted risk counts, too.

@@ -14,7 +14,7 @@ use model::survival::{WeakPoint, WeakPointCause};
 
 use super::problem::{Problem, ProblemKind, Remedy, Severity};
 use super::questions::{ReadinessStatus, served};
-use super::survives::survives;
+use super::survives::{blocking_method, survives};
 use super::{Records, is_down};
 use crate::formats::commands;
 use crate::health::checks::Check;
@@ -56,6 +56,7 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
         found.extend(untested_backups(service, known));
         match &evidence.weak_point {
             Some(WeakPoint { cause: WeakPointCause::NoFenceMethod { .. }, .. }) => {}
+            Some(_) if status.evidence.as_ref().is_some_and(|cluster| blocking_method(cluster, service).is_some()) => {}
             Some(_) if lacks_reserve || degraded.contains(&service.name) => {}
             Some(point) => {
                 let empty = || WeakPoint { services: Vec::new(), ..point.clone() };

@@ -295,7 +295,11 @@ pub enum DatabaseReason {
     /// The members that run rgmanager have too few votes to record a change.
     TooFewMembers,
     /// No node that can run the service has an up-to-date copy.
-    NoCurrentCopy,
+    NoCurrentCopy {
+        /// Only in predictions: the primary runs, and it is the standby that is missing.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        commits_wait: bool,
+    },
     /// The primary was stopped.
     PrimaryStopped,
     /// Changed settings need a restart.
@@ -343,7 +347,8 @@ impl DatabaseReason {
             Self::OldPrimary { node } => sentence!("the previous primary on {node} has not stopped yet", node),
             Self::Saving { .. } => sentence!("the roles of the copies are not saved yet on {nodes}", nodes),
             Self::TooFewMembers => sentence!("rgmanager runs on too few nodes to change the roles of the copies"),
-            Self::NoCurrentCopy => sentence!("no suitable node has an up-to-date copy of the database"),
+            Self::NoCurrentCopy { commits_wait: true } => sentence!("commits wait for a standby, and none is left"),
+            Self::NoCurrentCopy { .. } => sentence!("no suitable node has an up-to-date copy of the database"),
             Self::PrimaryStopped => sentence!("the primary of its database is not running"),
             Self::Settings => sentence!("changed database settings need a restart"),
             Self::CopiesChanged { unwritable: None } => sentence!("the state of a database copy changed"),

@@ -1,5 +1,5 @@
 //! The evidence that services would survive a failure. rgmanager adds it to the status that the engine creates, and
-//! health judges it. The engine never reads it.
+//! health judges it. No decision of the engine depends on it.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -185,10 +185,13 @@ impl ClusterEvidence {
         self.fencing.iter().find(|method| method.node == *node && method.works())
     }
 
+    pub fn silent_method(&self, node: &NodeName) -> Option<&FenceEvidence> {
+        self.fencing.iter().find(|method| method.node == *node && method.state == FenceState::Silent)
+    }
+
     /// A silent method of a node that has no working one.
     pub fn fails_to_fence(&self, node: &NodeName) -> Option<&FenceEvidence> {
-        let silent = self.fencing.iter().find(|method| method.node == *node && method.state == FenceState::Silent);
-        silent.filter(|_| self.fences(node).is_none())
+        self.silent_method(node).filter(|_| self.fences(node).is_none())
     }
 }
 

@@ -119,6 +119,42 @@ fn watchdog_does_not_count_while_a_host_runs_without_its_api() {
 }
 
 #[test]
+fn stopped_api_ends_the_yes_of_a_guest_with_a_watchdog() {
+    let fresh = guests_with_watchdogs("");
+    fresh.shows(2, "clustat --ready --try", "Survives     : Yes");
+    on_hypervisor(&fresh, "systemctl stop mock");
+    let ready = fresh.run(2, "clustat --ready --try").1;
+    assert!(ready.contains("Survives     : No: power does not answer node2"), "{ready}");
+    fresh.refuses(3, "clustat --survival", "If node1 fails, web stays down");
+    fresh.lab.power_off(1).unwrap();
+    fresh.shows(2, "journalctl -u rgmanager", "Fencing node1");
+    stays_down(&fresh, "its hypervisor refused the query");
+}
+
+#[test]
+fn result_of_fence_check_is_in_the_status_at_once() {
+    let (fresh, login) = guests(2);
+    fresh.sh(1, &fresh.setup(&format!("agent=fence_pve {login} plug=101,102 ssl_insecure=1 pve_node_auto=1")));
+    fresh.sh(1, "ccs --settotem token=10000");
+    fresh.add_web();
+    fresh.shows(1, "clustat --ready --try", "Survives     : Yes");
+
+    // The command runs on the owner, and it is node2 that would fence.
+    on_hypervisor(&fresh, "echo changed > password");
+    fresh.refuses(1, "fence_check", "Testing node1 method 1: FAILED");
+    fresh.refuses(1, "clustat --ready", "Survives     : No: power does not answer node2, or rejects the login");
+    fresh.refuses(1, "clustat --survival", "If node1 fails, web stays down");
+    fresh.refuses(1, "clustat --diagnose", "fence_node -S");
+    let problems = fresh.run(1, "clustat --problems").1;
+    assert!(problems.contains("node2 may be unable to fence node1") && !problems.contains("stays down"), "{problems}");
+
+    on_hypervisor(&fresh, &format!("echo {PASSWORD} > password"));
+    fresh.sh(1, "fence_check");
+    let ready = fresh.run(1, "clustat --ready").1;
+    assert!(ready.contains("Survives     : Yes"), "{ready}");
+}
+
+#[test]
 fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
     let (fresh, login) = guests(2);
     let setup = |options: &str| fresh.setup(&format!("agent=fence_pve {login} {options}"));

@@ -91,6 +91,9 @@ fn two_hosts_without_fencing_merge_and_the_service_keeps_running() {
         sh(&cluster, owner, &format!("clusvcadm -r web -m {page}"));
         client.wait_page(SystemTime::now(), SOON, |served| served == page).unwrap();
         let server = sh(&cluster, owner, "pgrep -o -x apache2");
+        let survival = sh(&cluster, owner, "clustat --survival || true");
+        let survived = survival.split_once("keep running or are recovered if").map_or("", |(_, failures)| failures);
+        assert!(survived.contains("the network of link 0 fails"), "{survival}");
 
         cluster.lab.cut(standby, &[Nic::Ring0], CableFault::Carrier).unwrap();
         shows(&cluster, owner, "clustat", &format!("fence_ack_manual node{standby}"));

@@ -10,6 +10,7 @@ use std::time::Instant;
 use anyhow::{Context as _, bail};
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
+use sim::checks::survival::FailureSample;
 use sim::databases::Shortcut;
 use sim::random::{Defect, Options, SeedResult, run_seed};
 use sim::scenario::Story;
@@ -49,6 +50,15 @@ struct Arguments {
     /// Must find a violation: watchdogs expire this many milliseconds later than they report.
     #[arg(long, group = "defect")]
     watchdogs_late: Option<u64>,
+    /// Must find a violation: all members run 0.5.0, whose recoveries have no pauses.
+    #[arg(long, group = "defect")]
+    without_pauses: bool,
+    /// Must find a violation: predictions ignore that a hypervisor fails its queries.
+    #[arg(long, group = "defect")]
+    ignored_queries: bool,
+    /// Which failures of `clustat --survival` to cause at the end of a seed, and to compare with the prediction.
+    #[arg(long, value_enum, default_value_t)]
+    failures: FailureSample,
     /// Fence agents falsely report success half of the time. Must find a violation without `--require-witness`.
     #[arg(long)]
     lying_fences: bool,
@@ -117,7 +127,7 @@ impl Arguments {
             ("rules", self.rules),
             ("promotions", self.promotions),
         ];
-        let mut options = Options::default();
+        let mut options = Options { failures: self.failures, ..Options::default() };
         let restriction = &mut options.restriction;
         let named = |names: &[String]| {
             Vec::from_iter(swarm::rows().map(|row| row.name).filter(|name| names.iter().any(|it| it == name)))
@@ -131,6 +141,8 @@ impl Arguments {
         restriction.only = self.only;
         let late = self.watchdogs_late.filter(|ms| *ms > 0).map(Defect::LateWatchdogs);
         let defect = self.break_law.map(Defect::Law).or(self.shortcut.map(Defect::Shortcut)).or(late);
+        let defect = defect.or(self.without_pauses.then_some(Defect::RecoveryWithoutPauses));
+        let defect = defect.or(self.ignored_queries.then_some(Defect::IgnoredQueries));
         defect.into_iter().fold(options, Options::plant)
     }
 }

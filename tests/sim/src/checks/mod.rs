@@ -6,3 +6,4 @@ mod invariants;
 pub(crate) mod outcomes;
 mod progress;
 mod status_output;
+pub mod survival;

@@ -100,6 +100,7 @@ pub struct Databases {
     pub has_device: bool,
     /// The node that has the vote of the device while it is alone.
     device_holder: Option<NodeId>,
+    is_device_stopped: bool,
 }
 
 impl Databases {
@@ -345,6 +346,12 @@ impl Sim {
         self.databases.models.values().any(|model| model.servers.get(&id).is_some_and(|server| server.runs()))
     }
 
+    /// Whether a copy of the database has acknowledged a commit within the last 3 s.
+    pub(crate) fn acknowledges_commits(&self, database: &str) -> bool {
+        let last = self.databases.models.get(database).and_then(|model| model.last_acknowledged);
+        last.is_some_and(|(_, at)| self.now < at + 3_000)
+    }
+
     /// The copies of all databases, for the end of a transcript.
     pub(crate) fn describe_databases(&self) -> Vec<String> {
         let line =
@@ -359,6 +366,9 @@ impl Sim {
         if !self.databases.has_device {
             return None;
         }
+        if self.databases.is_device_stopped {
+            return Some(members.len() == self.nodes.len());
+        }
         let holder = self.databases.device_holder.filter(|holder| self.cpg.is_up(*holder));
         self.databases.device_holder = match *members {
             [alone] => holder.or(Some(alone)),
@@ -367,8 +377,21 @@ impl Sim {
         Some(self.databases.device_holder.is_none_or(|holder| members.contains(&holder)))
     }
 
+    /// The quorum device stops voting.
+    pub(crate) fn stop_quorum_device(&mut self) {
+        self.databases.is_device_stopped = true;
+        let rings = self.nodes.keys().filter_map(|id| Some(self.cpg.ring(*id)?.1.to_vec()));
+        for members in rings.collect::<BTreeSet<_>>() {
+            self.count_votes(&members);
+        }
+    }
+
+    pub(crate) fn has_voting_device(&self) -> bool {
+        self.databases.has_device && !self.databases.is_device_stopped
+    }
+
     pub(crate) fn poll_device(&mut self) {
-        if !self.databases.has_device || self.databases.device_holder.is_some_and(|holder| self.cpg.is_up(holder)) {
+        if !self.has_voting_device() || self.databases.device_holder.is_some_and(|holder| self.cpg.is_up(holder)) {
             return;
         }
         let is_alone = |id: &NodeId| self.cpg.is_up(*id) && self.cpg.ring(*id).is_some_and(|(_, ring)| ring.len() == 1);

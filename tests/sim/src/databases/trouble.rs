@@ -396,7 +396,7 @@ impl Sim {
         }
         let (_, status) = self.database_status().filter(|_| database.name == DATABASE)?;
         let has_standby = copies.iter().any(|node| Some(*node) != record.owner);
-        let is_writable = model.last_acknowledged.is_some_and(|(_, at)| self.now < at + 3_000);
+        let is_writable = self.acknowledges_commits(&database.name);
         let is_right = match status.protection {
             Protection::TwoNodes | Protection::Asynchronous => has_standby && is_writable,
             Protection::Alone => !has_standby && is_writable,

@@ -416,7 +416,7 @@ impl Sim {
     }
 
     /// Whether this device fails for the node, because of a wrong password or because the scenario broke it.
-    fn is_broken(&self, by: NodeId, device: &FenceInstance) -> bool {
+    pub(crate) fn is_broken(&self, by: NodeId, device: &FenceInstance) -> bool {
         let said = |node: Option<NodeId>| self.broken_devices.contains(&(node, device.device.clone()));
         device.arguments.iter().any(|(_, value)| value == "wrong") || said(None) || said(Some(by))
     }

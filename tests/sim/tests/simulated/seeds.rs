@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::ValueEnum as _;
+use sim::checks::survival::FailureSample;
 use sim::databases::Shortcut;
 use sim::random::{Defect, Options, SeedResult, run_seed};
 use sim::swarm::{FEATURES, Restriction, rows};
@@ -109,6 +110,28 @@ fn failover_of_a_disk_without_fencing_is_detected() {
 fn too_short_wait_for_a_watchdog_is_detected() {
     let options = Options::default().plant(Defect::LateWatchdogs(12_000));
     assert!(is_detected(&options, 0..100, "its watchdog has not reset it"));
+}
+
+#[test]
+fn recovery_without_pauses_is_detected() {
+    assert!(is_detected(&Options::default().plant(Defect::RecoveryWithoutPauses), 0..300, "times without a pause"));
+}
+
+#[test]
+fn prediction_that_ignores_a_stopped_hypervisor_is_detected() {
+    let options = Options { failures: FailureSample::All, ..Options::default() }.plant(Defect::IgnoredQueries);
+    let intact = Options { defect: None, ..options.clone() };
+    let is_false_yes = |seed: &u64| is_detected(&options, *seed..seed + 1, "but was predicted to survive");
+    let seed = (0..100).find(is_false_yes).expect("a seed stops the hypervisor's API");
+    passing(seed, &intact);
+}
+
+#[test]
+fn comparison_with_the_prediction_does_not_change_a_seed() {
+    for seed in 0..10 {
+        let run = |failures| passing(seed, &Options { failures, ..Options::default() }).fingerprint;
+        assert_eq!(run(FailureSample::All), run(FailureSample::None), "seed {seed}");
+    }
 }
 
 #[test]

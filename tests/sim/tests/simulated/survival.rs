@@ -1,13 +1,13 @@
 //! Weak points: the engine's answer for known configurations, and its agreement with real failures in the simulator.
 
-use engine::{Engine, Event, law};
+use engine::{Engine, Event, SilentMethods, law};
 use model::detection::forecast;
 use model::ids::{NodeId, ServiceName, Time};
 use model::placement::why::Assumption;
 use model::rhel6_text::ServiceState;
 use model::status::{Command, FactKind};
 use model::survival::{Fault, Survival, SurvivalQuery};
-use sim::conf::Spec;
+use sim::checks::survival::listed_failures;
 use sim::rng::Rng;
 use sim::sim::{Sim, Task};
 use sim::world::params::Params;
@@ -56,9 +56,14 @@ impl Cluster {
 }
 
 fn boot(nodes: u32, two_node: bool, conf: &engine::ConfText) -> Sim {
+    boot_with(nodes, two_node, conf, |_| {})
+}
+
+fn boot_with(nodes: u32, two_node: bool, conf: &engine::ConfText, prepare: impl FnOnce(&mut Sim)) -> Sim {
     let mut params = Params::calm(two_node);
     params.reboot_ms = (1_000_000_000, 1_000_000_000);
     let mut sim = Sim::new(params, Rng::calm(), law::check, nodes, conf);
+    prepare(&mut sim);
     for id in 1..=nodes {
         sim.later(0, Task::Boot(NodeId(id)));
     }
@@ -79,7 +84,7 @@ fn engine_of(sim: &Sim, id: u32) -> &Engine {
 }
 
 fn search(sim: &Sim, query: &SurvivalQuery) -> Survival {
-    let survival = engine_of(sim, 1).survival(Time(sim.now), query);
+    let survival = engine_of(sim, 1).survival(Time(sim.now), query, &SilentMethods::new());
     assert_eq!(survival.refused, None);
     survival
 }
@@ -255,8 +260,10 @@ fn weak_points_follow_the_state_of_the_cluster() {
     assert_eq!(single(&sim), [1, 2].map(no_quorum));
     sim.power_off(NodeId(2));
     settle(&mut sim);
-    assert!(engine_of(&sim, 1).survival(Time(sim.now), &SurvivalQuery::default()).refused.is_some());
-    assert!(engine_of(&sim, 1).outlooks(Time(sim.now)).is_empty());
+    assert!(
+        engine_of(&sim, 1).survival(Time(sim.now), &SurvivalQuery::default(), &SilentMethods::new()).refused.is_some()
+    );
+    assert!(engine_of(&sim, 1).outlooks(Time(sim.now), &SilentMethods::new()).is_empty());
 }
 
 #[test]
@@ -282,42 +289,137 @@ fn new_configuration_is_tried_with_the_services_that_it_starts() {
     let next = Cluster { rm: format!("{ONLY_N1}{WEB}{added}"), ..Cluster::sound() };
     let query = |version| SurvivalQuery { pairs: false, conf: Some(next.text(version)) };
     assert_eq!(search(&sim, &query(2)).headline().text(), "If n1 fails, mail stays down");
-    assert!(engine_of(&sim, 1).survival(Time(sim.now), &query(1)).refused.is_some());
+    assert!(engine_of(&sim, 1).survival(Time(sim.now), &query(1), &SilentMethods::new()).refused.is_some());
+}
+
+/// Causes each listed failure, and returns the weak points.
+fn verified(sim: &Sim, silent: &SilentMethods) -> Vec<String> {
+    let survival = sim.predict_survival(&SurvivalQuery::default(), silent).expect("a member has quorum");
+    for fault in listed_failures(&survival) {
+        assert_eq!(sim.try_failure(&fault, &survival).err().and_then(|after| after.violation), None);
+    }
+    told(&survival)
+}
+
+fn of_link(points: Vec<String>) -> String {
+    Vec::from_iter(points.into_iter().filter(|text| text.contains("link 0"))).join("\n")
 }
 
 #[test]
-fn services_that_stay_down_after_a_real_loss_are_the_predicted_ones() {
-    let (mut weak, mut survived) = (0, 0);
-    for seed in 0..40 {
-        let spec = Spec::draw(&mut Rng::new(seed));
-        let mut sim = boot(spec.nodes, spec.nodes == 2, &spec.render(false));
-        let victim = 1 + u32::try_from(seed).expect("small") % spec.nodes;
-        let Some(observer) = (1..=spec.nodes).find(|id| *id != victim) else { continue };
-        let running = |sim: &Sim| -> Vec<ServiceName> {
-            let services = engine_of(sim, observer).status(Time(sim.now)).services.into_iter();
-            let lost = format!("n{victim}");
-            let is_up = sim.daemon(NodeId(victim)).is_some();
-            services
-                .filter(|one| one.state == ServiceState::Started)
-                .filter(|one| is_up || one.running_on().iter().any(|node| node.as_str() != lost))
-                .map(|one| one.name)
-                .collect()
-        };
-        let survival = engine_of(&sim, observer).survival(Time(sim.now), &SurvivalQuery::default());
-        let fault = Fault::Node { node: format!("n{victim}").into() };
-        let points = survival.weak_points.iter().filter(|point| point.failure == fault);
-        let mut predicted: Vec<ServiceName> = points.flat_map(|point| point.services.clone()).collect();
-        predicted.sort();
-        let mut down = running(&sim);
-        sim.power_off(NodeId(victim));
-        settle(&mut sim);
-        let after = running(&sim);
-        down.retain(|name| !after.contains(name));
-        assert_eq!(predicted, down, "seed {seed}, n{victim}: {}", spec.render(false).text);
-        assert_eq!(survival.survived.contains(&fault), down.is_empty(), "seed {seed}");
-        if down.is_empty() { survived += 1 } else { weak += 1 }
+fn predictions_for_power_switches_and_boards_come_true() {
+    let switch = "<method name='switch'><device name='left' port='#'/></method>";
+    for (methods, weak_points) in [(format!("{BOARD}{SWITCHES}"), 0), (switch.into(), 1), (BOARD.into(), 1)] {
+        let sim = Cluster { methods, ..Cluster::sound() }.start();
+        assert_eq!(verified(&sim, &SilentMethods::new()).len(), weak_points);
     }
-    assert!(weak >= 3 && survived >= 10, "{weak} weak, {survived} survived");
+}
+
+#[test]
+fn split_is_won_by_the_node_that_fences_first_or_has_the_witness() {
+    // n1 runs both services, and only n1 may run web.
+    let pinned = WEB.replace("name='web'>", "name='web' domain='east'>");
+    let pair =
+        |top| Cluster { nodes: 2, top, links: 1, methods: BOARD.into(), rm: format!("{ONLY_N1}{pinned}") }.text(1);
+    let delayed = |text: String, id| {
+        text.replace(&format!("<device name='bmc{id}'/>"), &format!("<device name='bmc{id}' delay='5'/>"))
+    };
+    let no_other_node = "No other node of the restricted failover domain";
+    for (text, cause) in [
+        (pair(TWO_NODE), ""),
+        (pair(TWO_NODE).replace("<clusternodes>", "<fence_daemon post_fail_delay='10'/><clusternodes>"), ""),
+        (delayed(pair(TWO_NODE), 1), ""),
+        (delayed(pair(TWO_NODE), 2), no_other_node),
+        (pair(TWO_NODE).replace(&BOARD.replace('#', "2"), ""), no_other_node),
+        (pair("<qdevice host='witness'/>"), ""),
+        (
+            pair("<qdevice host='witness'/>").replace("failoverdomainnode name='n1'", "failoverdomainnode name='n2'"),
+            no_other_node,
+        ),
+    ] {
+        let has_device = text.contains("qdevice");
+        let sim = boot_with(2, !has_device, &sim::conf::from_text(&text), |sim| sim.databases.has_device = has_device);
+        let found = of_link(verified(&sim, &SilentMethods::new()));
+        assert!(found.contains(cause) && found.is_empty() == cause.is_empty(), "{text}\n{found}");
+    }
+    // The simulated witness always prefers the lowest ID.
+    let text = pair("<qdevice host='witness' tie_breaker='highest'/>");
+    let sim = boot_with(2, false, &sim::conf::from_text(&text), |sim| sim.databases.has_device = true);
+    assert!(of_link(single(&sim)).contains(no_other_node));
+}
+
+#[test]
+fn split_without_fence_methods_is_survived_only_by_members_that_merge() {
+    let conf = Cluster { nodes: 2, top: TWO_NODE, links: 1, methods: String::new(), rm: WEB.into() }.text(1);
+    let pair = |protocol| {
+        let speak = |sim: &mut Sim| sim.nodes.values_mut().for_each(|node| node.speaks = protocol);
+        let mut sim = boot_with(2, true, &sim::conf::from_text(&conf), speak);
+        sim.request(NodeId(1), Command::move_to(ServiceName::parse("web"), "n2".into()));
+        settle(&mut sim);
+        sim
+    };
+    let (present, older) = (pair(engine::PROTOCOL), pair(11));
+    assert_eq!(of_link(verified(&present, &SilentMethods::new())), "");
+    assert!(of_link(verified(&older, &SilentMethods::new())).contains("has no fence method"));
+
+    // 0.5.0 did not merge, and still predicted that the service survives.
+    let promise = search(&present, &SurvivalQuery::default());
+    let violation = older.try_failure(&Fault::Link { number: 0 }, &promise).err().and_then(|after| after.violation);
+    assert_eq!(
+        violation.as_deref(),
+        Some("service:web stays down if the network of link 0 fails, but was predicted to survive")
+    );
+}
+
+#[test]
+fn silent_method_counts_unless_a_new_configuration_changes_it() {
+    let dump = "<method name='dump'><device name='dump'/></method>";
+    let cluster = Cluster { methods: format!("{dump}{BOARD}"), ..Cluster::sound() };
+    let sim = cluster.start();
+    let silent = SilentMethods::from([("n1".into(), "board".to_owned())]);
+    let outlook = engine_of(&sim, 2).outlooks(Time(sim.now), &silent).into_values().next().expect("web runs");
+    assert_eq!(outlook.weak_point.expect("a weak point").why().text(), "No remaining fence method can fence n1.");
+    let headline = |conf| {
+        let survival = sim.predict_survival(&SurvivalQuery { pairs: false, conf: Some(conf) }, &silent);
+        survival.expect("a member has quorum").headline().text()
+    };
+    assert_eq!(headline(cluster.text(2)), "If n1 fails, web stays down");
+    let corrected = cluster.text(2).replace("ip='192.0.2.1'", "ip='192.0.2.11'");
+    assert_eq!(headline(corrected), "If the plug of n1 is pulled, web stays down");
+}
+
+#[test]
+fn database_whose_commits_would_wait_does_not_survive() {
+    let points = |nodes, mode: &str| {
+        let rm = format!("<service name='db'><database name='db' type='postgresql' mode='{mode}'/></service>");
+        let top = if nodes == 2 { TWO_NODE } else { "" };
+        verified(&Cluster { nodes, top, rm, ..Cluster::sound() }.start(), &SilentMethods::new())
+    };
+    assert_eq!(points(2, "sync"), [""; 0]);
+    assert_eq!(points(3, "strict"), [""; 0]);
+    let waits = |id| {
+        format!(
+            "If n{id} fails, db stays down. Commits wait for a standby, and none is left. Give the database another \
+             standby, or let the primary continue alone with `mode=sync`."
+        )
+    };
+    assert_eq!(points(2, "strict"), [1, 2].map(waits));
+}
+
+#[test]
+fn node_without_rgmanager_gives_a_database_no_vote_and_can_win_the_witness() {
+    let without = |id, mut sim: Sim| {
+        sim.leave(NodeId(id));
+        settle(&mut sim);
+        verified(&sim, &SilentMethods::new()).join("\n")
+    };
+    let rm = "<service name='db'><database name='db' type='postgresql'/></service>".into();
+    let found = without(3, Cluster { rm, ..Cluster::sound() }.start());
+    assert!(found.contains("If n2 fails, db stays down. Recovery is blocked: rgmanager runs on too few"), "{found}");
+
+    let pair = Cluster { nodes: 2, top: "<qdevice host='witness'/>", links: 1, ..Cluster::sound() };
+    let found =
+        without(1, boot_with(2, false, &sim::conf::from_text(&pair.text(1)), |it| it.databases.has_device = true));
+    assert!(found.contains("If the network of link 0 fails, web stays down. The remaining nodes have no"), "{found}");
 }
 
 #[test]
@@ -369,7 +471,9 @@ fn failure_of_a_service_is_predicted_by_its_recovery_policy() {
 #[test]
 fn outlook_names_the_standbys_or_the_weak_point() {
     let mut sim = Cluster::sound().start();
-    let outlook = |sim: &Sim| engine_of(sim, 1).outlooks(Time(sim.now)).into_values().next().expect("web runs");
+    let outlook = |sim: &Sim| {
+        engine_of(sim, 1).outlooks(Time(sim.now), &SilentMethods::new()).into_values().next().expect("web runs")
+    };
     assert_eq!((outlook(&sim).standbys, outlook(&sim).weak_point), (vec!["n2".into(), "n3".into()], None));
     for node in ["n2", "n3"] {
         sim.request(NodeId(1), Command::Standby { node: node.into() });

@@ -15,7 +15,6 @@ use crate::cluster::conf_file::default_path;
 use crate::cluster::members::{self, Members};
 use crate::cluster::rgmanager_status;
 use crate::terminal::clock;
-use node::fencing::silent_devices::{self, SilentDevice};
 use node::secrets::Secrets;
 use rgmanager::conf::store::Paths;
 use rgmanager::fencing::fence_agents::{FenceAction, FenceAgents, succeeded};
@@ -29,8 +28,8 @@ pub(crate) fn run_here(job: &Job, node: &Node) -> Result<Vec<FenceAttempt>, Stri
     let agents = FenceAgents::default().with_secrets(Secrets::beside(&default_path()));
     let mut attempts = runtime.block_on(run_agents(job, node, &agents.with_addresses(Paths::default().corosync_dir())));
     if job.operation == FenceOperation::Status {
+        attempts.iter().for_each(|attempt| report_result(node, attempt));
         attempts.iter_mut().for_each(|attempt| contradict(node, attempt));
-        attempts.iter().filter(|attempt| attempt.succeeded).for_each(|attempt| report_repair(node, attempt));
     }
     Ok(attempts)
 }
@@ -56,15 +55,18 @@ fn contradict(node: &Node, attempt: &mut FenceAttempt) {
     (run.code, run.output, attempt.succeeded) = (Some(1), why, false);
 }
 
-/// If the last query of rgmanager has failed, makes it query the devices again.
-fn report_repair(node: &Node, attempt: &FenceAttempt) {
+/// The status of the cluster must show a failure or a repair as soon as this command has.
+fn report_result(node: &Node, attempt: &FenceAttempt) {
     let Some(method) = node.methods.iter().find(|method| method.name == attempt.method) else { return };
-    let silent = SilentDevice { node: node.name.clone(), device: method.device_list() };
-    let Some(device) = method.devices.first().filter(|_| silent_devices::read(&socket_path()).contains(&silent)) else {
-        return;
+    let runs = method.devices.iter().zip(&attempt.devices).filter(|(device, _)| device.switches_power());
+    // A failed device decides for its method.
+    let Some((device, run)) = runs.min_by_key(|(_, run)| is_answer(run)) else { return };
+    let ask = SocketRequest::DeviceQueried {
+        agent: device.agent.clone(),
+        arguments: device.query_arguments(),
+        has_answered: is_answer(run),
     };
-    let ask = SocketRequest::VerifyOff { agent: device.agent.clone(), arguments: device.query_arguments() };
-    // Otherwise its next regular query finds the repair.
+    // Otherwise the next regular query finds it.
     let _ = Client::connect(&socket_path(), super::QUICK).and_then(|mut it| it.ask(&ask, VERIFY_LIMIT));
 }
 

@@ -103,6 +103,9 @@ impl Driver {
             Question::FailService { service, origin, reply } => drop(reply.send(self.fail_service(&service, &origin))),
             Question::FenceNode { node, operation, reply } => self.fence_node(node, operation, reply),
             Question::VerifyOff { agent, arguments, reply } => self.verify_off(&agent, &arguments, reply),
+            Question::DeviceQueried { agent, arguments, has_answered, reply } => {
+                self.compare_query(&agent, &arguments, has_answered, reply);
+            }
             Question::Attributes { reply } => drop(reply.send(self.attributes_for_agents())),
             Question::SetAttribute { change, reply } => self.set_attribute(change, reply),
             Question::StopCluster { powers_off, reply } => {
@@ -147,8 +150,9 @@ impl Driver {
                 // Hundreds of predictions would stall the loop, so a thread makes them with a copy of the engine.
                 let (engine, searches) = (self.engine.clone(), Arc::clone(&self.clients.searches));
                 let status = self.clients.feed.status();
+                let silent = self.evidence.ledger.silent_methods();
                 let search = move || {
-                    let mut survival = engine.survival(now, &query);
+                    let mut survival = engine.survival(now, &query, &silent);
                     survival.add_evidence(&status);
                     if let Some(conf) = engine.conf() {
                         survival.forecasts.iter_mut().for_each(|forecast| forecast.use_measured(conf, &status));

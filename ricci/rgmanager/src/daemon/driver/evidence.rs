@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use engine::FailoverPrediction;
+use engine::{FailoverPrediction, SilentMethods};
 use management::health::diagnosis::facts::NodeFacts;
 use model::conf::types::Conf;
 use model::ids::{NodeName, ServiceName, Time};
@@ -66,6 +66,12 @@ pub(super) enum Message {
     Unheard(Vec<NodeName>),
     /// Asks for new facts, and for new answers of the fence devices.
     Refresh,
+    /// Another program has got a different result from the devices of this fence method.
+    QueryDevice {
+        node: NodeName,
+        method: String,
+        has_answered: bool,
+    },
     Try {
         id: String,
         wanted: BTreeSet<(NodeName, ServiceName)>,
@@ -76,7 +82,7 @@ pub(super) enum Message {
 pub(super) enum EvidenceEvent {
     Joined(Option<Handle>),
     Group(Event),
-    Predicted(BTreeMap<ServiceName, FailoverPrediction>, Duration),
+    Predicted(BTreeMap<ServiceName, FailoverPrediction>, SilentMethods, Duration),
     Tried(Message),
     /// With the IDs of the `Try` that still wait for it.
     Canceled(ServiceName, Vec<String>),
@@ -225,23 +231,29 @@ impl Driver {
             (self.evidence.refreshed, self.evidence.has_new_trials) = (Some(now), false);
             self.status_changes();
         }
-        if self.is_undisturbed()
-            && self.evidence.is_stale
-            && self.evidence.predict_after.take_if(|at| now >= *at).is_some()
-        {
-            self.evidence.is_stale = false;
-            let (engine, at, done) = (self.engine.clone(), self.clock.now(), self.beside.clone());
-            self.tasks.spawn(async move {
-                let outlooks = tokio::task::spawn_blocking(move || engine.outlooks(at)).await.unwrap_or_default();
-                let _ = done.send(BackgroundResult::Evidence(EvidenceEvent::Predicted(outlooks, now.elapsed()))).await;
-            });
-        }
+        self.predict_failovers(now);
         self.evidence.queue.clear();
         self.begin_trial();
         self.gather_facts(now);
         if self.is_undisturbed() && self.evidence.calm_after <= Some(now) {
             self.save_served();
         }
+    }
+
+    fn predict_failovers(&mut self, now: Instant) {
+        let is_due = self.evidence.is_stale || !self.evidence.ledger.is_prediction_current();
+        if !is_due || !self.is_undisturbed() || self.evidence.predict_after.take_if(|at| now >= *at).is_none() {
+            return;
+        }
+        self.evidence.is_stale = false;
+        let (engine, at, done) = (self.engine.clone(), self.clock.now(), self.beside.clone());
+        let silent = self.evidence.ledger.silent_methods();
+        self.tasks.spawn(async move {
+            let predict = move || (engine.outlooks(at, &silent), silent);
+            let (outlooks, silent) = tokio::task::spawn_blocking(predict).await.unwrap_or_default();
+            let news = EvidenceEvent::Predicted(outlooks, silent, now.elapsed());
+            let _ = done.send(BackgroundResult::Evidence(news)).await;
+        });
     }
 
     fn save_served(&mut self) {
@@ -383,11 +395,14 @@ impl Driver {
                     self.share(Message::Facts(facts));
                 }
             }
-            EvidenceEvent::Predicted(outlooks, took) => {
+            EvidenceEvent::Predicted(outlooks, silent, took) => {
                 self.evidence.predict_after = Some(Instant::now() + (took * PAUSE_PER_COST).min(REFRESH));
-                if self.evidence.ledger.outlooks != outlooks {
-                    self.evidence.ledger.outlooks = outlooks;
+                let ledger = &mut self.evidence.ledger;
+                if ledger.outlooks != outlooks || ledger.predicted_with != silent {
+                    ledger.outlooks = outlooks;
+                    ledger.predicted_with = silent;
                     self.status_changes();
+                    self.release_held();
                 }
             }
             EvidenceEvent::Canceled(service, answers) => {
@@ -439,6 +454,7 @@ impl Driver {
         match message {
             Message::Fencing(fencing) => {
                 member.fencing = fencing;
+                self.predict_failovers(Instant::now());
                 self.release_held();
             }
             Message::FailedRun(service, text) => {
@@ -453,6 +469,12 @@ impl Driver {
                 self.evidence.gathered = None;
                 self.gather_facts(Instant::now());
                 self.fence_checks.query_again();
+            }
+            Message::QueryDevice { node, method, has_answered } => {
+                if let Some(node) = self.evidence.conf.as_ref().and_then(|conf| conf.node(&node)) {
+                    self.fence_checks.query_now(node.id, &method, has_answered);
+                    self.share_fence_answers();
+                }
             }
             Message::Trials { reports, answers } => {
                 for (service, report) in reports {

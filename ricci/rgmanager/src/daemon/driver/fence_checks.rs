@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use engine::{DoubtCause, Event, MethodFinding};
 use model::agents::fence_arguments::may_be_false_switch;
 use model::conf::types::{Conf, FenceInstance, FenceMethod, Node};
+use model::feature::Feature;
 use model::ids::{NodeId, Time};
 use model::sentence;
 use model::sentence::Sentence;
@@ -16,6 +17,7 @@ use node::fencing::silent_devices::{self, SilentDevice};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+use super::evidence::Message;
 use super::{BackgroundResult, Driver};
 use crate::alarms::{AlarmReport, AlarmSource};
 use crate::fast_detection::Power;
@@ -81,6 +83,18 @@ impl FenceChecks {
     pub(super) fn query_again(&mut self) {
         for watched in self.watched.iter_mut().filter(|watched| !watched.is_silent && watched.result.is_some()) {
             watched.due = watched.due.min(Instant::now());
+            self.due = Some(watched.due);
+        }
+    }
+
+    /// Another program has got a different result from the devices of a method. Its failure counts as the first of two.
+    pub(super) fn query_now(&mut self, node: NodeId, method: &str, has_answered: bool) {
+        for watched in self.watched.iter_mut().filter(|it| it.node == node && it.method.name == method) {
+            if !has_answered {
+                watched.is_silent = true;
+                watched.result = None;
+            }
+            watched.due = Instant::now();
             self.due = Some(watched.due);
         }
     }
@@ -259,7 +273,33 @@ impl Driver {
         }
     }
 
-    /// Another program has got "off" from a device, or an answer from one that was silent.
+    /// Another program has queried a device. It may have run on another node than the one that would fence, so its result
+    /// only makes that node query again.
+    pub(super) fn compare_query(
+        &mut self,
+        agent: &str,
+        arguments: &[(String, String)],
+        has_answered: bool,
+        reply: oneshot::Sender<()>,
+    ) {
+        let is_device = |device: &FenceInstance| device.agent == agent && device.query_arguments() == arguments;
+        let uses_device = |answer: &&FenceEvidence| {
+            let methods = self.conf.model.iter().filter_map(|conf| conf.node(&answer.node)).flat_map(|it| &it.methods);
+            methods.filter(|it| it.name == answer.method).any(|it| it.power_devices().iter().any(is_device))
+        };
+        let expected = if has_answered { FenceState::Answered } else { FenceState::Silent };
+        let differing = self.evidence.ledger.fence_answers().filter(|it| it.state != expected).filter(uses_device);
+        let mut differing: Vec<FenceEvidence> = differing.cloned().collect();
+        for FenceEvidence { node, method, .. } in differing.clone() {
+            self.share(Message::QueryDevice { node, method, has_answered });
+        }
+        let all_repeat = self.clients.feed.status().supports(Feature::RepeatedQueries);
+        let me = self.name_of(self.replication.me);
+        differing.retain(|answer| all_repeat || answer.by.as_ref() == Some(&me));
+        self.await_new_answers(differing, reply);
+    }
+
+    /// Another program has got "off" from a device.
     pub(super) fn verify_off(
         &mut self,
         agent: &str,

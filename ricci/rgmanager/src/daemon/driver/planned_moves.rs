@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use engine::Event;
+use model::control_socket::REPEATED_QUERY_LIMIT;
 use model::ids::{NodeName, ServiceName};
 use model::rhel6_text::{ResultCode, ServiceState, shell_word};
 use model::sentence;
@@ -34,6 +35,12 @@ enum Client {
     TryOwners(oneshot::Sender<bool>, Vec<FenceEvidence>),
     /// Learns whether all trials have ended, and these answers of fence devices have been renewed.
     TryStandbys(oneshot::Sender<bool>, Vec<FenceEvidence>),
+    /// Learns when these answers of fence devices have been renewed.
+    FenceQuery(oneshot::Sender<()>, Vec<FenceEvidence>),
+}
+
+fn is_renewed(answer: &FenceEvidence, old: &[FenceEvidence]) -> bool {
+    answer.state != FenceState::Unknown && !old.contains(answer)
 }
 
 fn is_at_rest(service: &&ServiceStatus) -> bool {
@@ -78,6 +85,10 @@ impl Driver {
         self.hold(owners.collect(), TRY_WAIT, Client::TryOwners(reply, old));
     }
 
+    pub(super) fn await_new_answers(&mut self, old: Vec<FenceEvidence>, reply: oneshot::Sender<()>) {
+        self.hold(BTreeSet::new(), REPEATED_QUERY_LIMIT, Client::FenceQuery(reply, old));
+    }
+
     fn all_standbys(&self) -> BTreeSet<(NodeName, ServiceName)> {
         let mut wanted = BTreeSet::new();
         for service in self.clients.feed.status().services.iter().filter(is_at_rest) {
@@ -95,7 +106,13 @@ impl Driver {
                 self.clients.feed.status().services.iter().filter(is_at_rest).all(|it| ledger.is_predicted(it))
             }
             Client::TryStandbys(_, old) => {
-                ledger.fence_answers().all(|answer| answer.state != FenceState::Unknown && !old.contains(answer))
+                ledger.fence_answers().all(|answer| is_renewed(answer, old)) && ledger.is_prediction_current()
+            }
+            Client::FenceQuery(_, old) => {
+                let is_awaited =
+                    |it: &&FenceEvidence| old.iter().any(|old| old.node == it.node && old.method == it.method);
+                let is_done = ledger.fence_answers().filter(is_awaited).all(|answer| is_renewed(answer, old));
+                old.is_empty() || (is_done && ledger.is_prediction_current())
             }
         };
         let status = self.clients.feed.status();
@@ -132,6 +149,10 @@ impl Driver {
                 Client::TryStandbys(reply, _) => {
                     self.publish();
                     let _ = reply.send(now < until);
+                }
+                Client::FenceQuery(reply, _) => {
+                    self.publish();
+                    let _ = reply.send(());
                 }
                 Client::Move(request, reply) => {
                     // A request that is sent again keeps its first answer.

@@ -15,6 +15,7 @@ use crate::conf::changes::diff::{ChangeKind, Changes};
 use crate::conf::changes::diff_stack::compare;
 use crate::conf::types::Conf;
 use crate::conf::view::Reader;
+use crate::ids::NodeId;
 use crate::ids::ServiceName;
 
 /// Default port of corosync-qnetd.
@@ -101,6 +102,15 @@ pub struct Qdevice {
 }
 
 impl Qdevice {
+    /// The node that gets the votes if each of these is alone, and their heuristics do not differ.
+    pub fn winner_of_tie(&self, nodes: &[NodeId]) -> Option<NodeId> {
+        let nodes = || nodes.iter().copied();
+        match self.tie_breaker.as_deref().map(str::trim) {
+            Some(word) if word.eq_ignore_ascii_case("highest") => nodes().max(),
+            word => nodes().find(|node| word.and_then(|id| id.parse().ok()) == Some(node.0)).or(nodes().min()),
+        }
+    }
+
     /// The device's votes in a cluster of this size.
     pub fn votes_of(&self, nodes: usize) -> u32 {
         self.votes.unwrap_or_else(|| self.votes_wanted(nodes))

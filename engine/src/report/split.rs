@@ -1,0 +1,54 @@
+//! Predicts the failure of the only link. Every node is alone then, and each one that keeps quorum runs the policy on
+//! its own copy of the state.
+
+use model::conf::types::Conf;
+use model::feature::Feature;
+use model::ids::NodeId;
+
+use crate::engine::Engine;
+use crate::report::fencing::FenceFaults;
+use crate::report::predict::Simulation;
+
+/// Of two agents that act within this time, each can switch the other's node off.
+const RACE_MS: u64 = 1_000;
+
+impl Engine {
+    /// The sides that continue: those with quorum that no other side may fence first.
+    pub(super) fn sides_of_split<'a>(&self, before: &Simulation<'a>, faults: &FenceFaults) -> Vec<Simulation<'a>> {
+        let members: Vec<NodeId> = before.state.members.keys().copied().collect();
+        let alone = |id: NodeId| {
+            let mut side = before.clone();
+            side.lose_all(&Vec::from_iter(members.iter().copied().filter(|other| *other != id)));
+            side.settle(faults);
+            side
+        };
+        // A node can get the vote of the quorum device although its rgmanager is stopped.
+        let quorate = self.quorate_alone(&before.conf, &before.ring);
+        let mut sides: Vec<_> = quorate.into_iter().filter(|id| members.contains(id)).map(alone).collect();
+        let shots: Vec<_> = sides.iter().map(|side| (side.ring.clone(), side.fencing.first_effect)).collect();
+        sides.retain(|side| {
+            let own = side.fencing.first_effect.filter(|_| !side.fencing.is_late);
+            let mut others = shots.iter().filter(|(ring, _)| *ring != side.ring).filter_map(|(_, at)| *at);
+            others.all(|theirs| own.is_some_and(|own| own.plus_ms(RACE_MS) <= theirs))
+        });
+        sides
+    }
+
+    /// A quorum device votes for one side only.
+    fn quorate_alone(&self, conf: &Conf, nodes: &[NodeId]) -> Vec<NodeId> {
+        let quorate = |device_votes| {
+            Vec::from_iter(nodes.iter().copied().filter(|id| self.keeps_quorum(conf, &[*id], device_votes)))
+        };
+        let by_own_votes = quorate(false);
+        match conf.qdevice.as_ref().filter(|_| by_own_votes.is_empty()) {
+            Some(device) => Vec::from_iter(device.winner_of_tie(&quorate(true))),
+            None => by_own_votes,
+        }
+    }
+}
+
+/// Whether the sides keep their services when they meet again (law 6).
+pub(super) fn sides_merge(sides: &[Simulation<'_>]) -> bool {
+    let spares_all = |side: &Simulation<'_>| side.state.lost.keys().all(|node| side.state.is_spared(*node));
+    sides.iter().all(|side| side.state.supports(Feature::MergedHalves) && spares_all(side))
+}

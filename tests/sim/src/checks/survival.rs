@@ -1,0 +1,317 @@
+//! Compares `clustat --survival` with what happens: causes the failures that it lists, each in a copy of the world. The
+//! world itself does not change.
+
+use std::collections::BTreeSet;
+
+use engine::{GuestPower, SilentMethods};
+use model::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
+use model::conf::types::{Conf, FenceInstance, Node, Service};
+use model::feature::Feature;
+use model::ids::{NodeId, NodeName, ServiceName};
+use model::rhel6_text::ServiceState;
+use model::status::Command;
+use model::survival::{Fault, Survival, SurvivalQuery};
+
+use crate::rng::Rng;
+use crate::sim::{Sim, Task};
+use crate::world::params::Params;
+
+/// The time between two looks at the services.
+const LOOK_MS: u64 = 3_000;
+/// An outcome is final when no member has made a decision for this long.
+const QUIET_MS: u64 = 9_000;
+/// A service counts as down after this long: more than the wait for a watchdog, and all fence methods before it.
+const DOWN_MS: u64 = 60_000;
+/// A node that is off does not boot within this time.
+const NEVER_MS: u64 = 1_000_000_000;
+/// One of so many seeds is checked, with so many of its failures.
+const SAMPLED_SEEDS: u64 = 5;
+const SAMPLED_FAILURES: usize = 2;
+
+/// Which of the listed failures a seed causes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
+pub enum FailureSample {
+    /// A few, in some seeds.
+    #[default]
+    Some,
+    /// All, in every seed.
+    All,
+    None,
+}
+
+/// What is already wrong with the cluster when the prediction is made.
+#[derive(Debug, Clone, Copy)]
+enum Handicap {
+    /// A fence device does not answer. For a guest, the API of the hypervisors is stopped.
+    SilentDevice,
+    Standby,
+    Left,
+    Frozen,
+}
+
+/// Half of the checked clusters get one of these.
+const HANDICAPS: [Handicap; 5] =
+    [Handicap::SilentDevice, Handicap::SilentDevice, Handicap::Standby, Handicap::Left, Handicap::Frozen];
+
+impl Sim {
+    /// Called at rest. `ignores_queries` is a defect: the prediction does not get the silent fence devices.
+    pub(crate) fn check_survival(&mut self, seed: u64, sample: FailureSample, ignores_queries: bool) {
+        let mut rng = Rng::new(!seed);
+        let limit = match sample {
+            FailureSample::Some if rng.below(SAMPLED_SEEDS) == 0 => SAMPLED_FAILURES,
+            FailureSample::All => usize::MAX,
+            FailureSample::Some | FailureSample::None => return,
+        };
+        if self.has_private_doubts() {
+            return;
+        }
+        let mut world = self.calm_copy();
+        if let Some(handicap) = HANDICAPS.get(rng.index(2 * HANDICAPS.len())) {
+            world.impose(*handicap, &mut rng);
+        }
+        let silent = if ignores_queries { SilentMethods::new() } else { world.silent_methods() };
+        let query = SurvivalQuery { pairs: rng.chance(200), conf: None };
+        let Some(survival) = world.predict_survival(&query, &silent) else { return };
+        let mut failures = listed_failures(&survival);
+        failures.retain(|_| survival.services > 0);
+        for _ in 0..limit.min(failures.len()) {
+            let fault = take_failure(&mut failures, &mut rng);
+            if let Err(after) = world.try_failure(&fault, &survival) {
+                self.trace = after.trace;
+                self.violation = after.violation;
+                return;
+            }
+        }
+    }
+
+    /// A copy in which agents and devices work, times are fixed, and a node that is off stays off.
+    pub fn calm_copy(&self) -> Self {
+        let mut copy = self.clone();
+        copy.rng = Rng::calm();
+        copy.params = Params { wire: false, reboot_ms: (NEVER_MS, NEVER_MS), ..Params::calm(self.params.two_node) };
+        copy.compares = false;
+        copy.heard = None;
+        copy.states.clear();
+        copy.tasks.retain(|_, task| !matches!(task, Task::Boot(_)));
+        copy
+    }
+
+    /// Asks the first member with quorum.
+    pub fn predict_survival(&self, query: &SurvivalQuery, silent: &SilentMethods) -> Option<Survival> {
+        let id = self.first_quorate()?;
+        Some(self.daemon(id)?.engine.survival(self.time_on(id), query, silent))
+    }
+
+    /// Causes the failure in a copy. `Err`: that copy, with the violation.
+    pub fn try_failure(&self, fault: &Fault, survival: &Survival) -> Result<(), Box<Self>> {
+        let mut world = self.clone();
+        let Some(conf) = self.first_quorate().and_then(|id| world.conf_in_force(id)) else { return Ok(()) };
+        let served = world.served(&conf);
+        let down = predicted_down(survival, fault);
+        let unstated = &down_after_node_alone(survival, fault) - &down;
+        let served = &served - &unstated;
+        let expected = &served - &down;
+        world.tell(|| format!("world, in a copy: {}", fault.sentence().text()));
+        world.cause(&conf, fault);
+        let mut outcome = world.final_outcome(&conf, &served, &expected);
+        let is_split = world.sides.values().any(|side| *side != 0);
+        let has_two_sides =
+            is_split && world.nodes.keys().all(|id| world.daemon(*id).is_some() == self.daemon(*id).is_some());
+        // The prediction assumes the worst of a race with a failing agent, and of two sides that cannot merge.
+        let is_uncertain = (is_split && !self.broken_devices.is_empty()) || (has_two_sides && !world.can_merge());
+        if has_two_sides {
+            world.heal_network();
+            outcome = &outcome & &world.final_outcome(&conf, &served, &expected);
+        }
+        let failure = fault.sentence().text();
+        if let Some(name) = expected.difference(&outcome).next() {
+            world.violate(|| format!("{name} stays down if {failure}, but was predicted to survive"));
+        }
+        if let Some(name) = outcome.difference(&expected).next().filter(|_| !is_uncertain) {
+            world.violate(|| format!("{name} survives if {failure}, but was predicted to stay down"));
+        }
+        if world.violation.is_some() { Err(Box::new(world)) } else { Ok(()) }
+    }
+
+    fn first_quorate(&self) -> Option<NodeId> {
+        self.nodes.keys().copied().find(|id| self.daemon(*id).is_some_and(|daemon| daemon.engine.is_quorate()))
+    }
+
+    fn can_merge(&self) -> bool {
+        let mut states = self.nodes.values().filter_map(|node| node.daemon.as_ref()?.engine.replicated());
+        !self.had_older_member && states.all(|state| state.lost.keys().all(|node| state.is_spared(*node)))
+    }
+
+    /// Beside a member of 0.3.0 or earlier, each member keeps its doubts about fence methods to itself.
+    fn has_private_doubts(&self) -> bool {
+        self.nodes.values().filter_map(|node| node.daemon.as_ref()).any(|daemon| {
+            let engine = &daemon.engine;
+            let distrusts = |node: &Node| node.methods.iter().any(|method| engine.distrust(node.id, method).is_some());
+            engine.replicated().is_some_and(|state| !state.supports(Feature::FenceDoubts))
+                && engine.conf().is_some_and(|conf| conf.nodes.iter().any(distrusts))
+        })
+    }
+
+    fn impose(&mut self, handicap: Handicap, rng: &mut Rng) -> Option<()> {
+        let conf = self.conf_in_force(self.first_quorate()?)?;
+        let node = rng.pick(&conf.nodes)?;
+        match handicap {
+            Handicap::SilentDevice => {
+                let devices = Vec::from_iter(node.methods.iter().flat_map(|method| method.power_devices()));
+                self.silence(&conf, rng.pick(&devices)?);
+                return Some(());
+            }
+            Handicap::Standby => drop(self.request(node.id, Command::Standby { node: node.name.clone() })),
+            Handicap::Left => self.leave(node.id),
+            Handicap::Frozen => {
+                self.request(node.id, Command::Freeze { service: rng.pick(&conf.services)?.name.clone() });
+            }
+        }
+        self.final_outcome(&conf, &BTreeSet::new(), &BTreeSet::new());
+        Some(())
+    }
+
+    fn silence(&mut self, conf: &Conf, device: &FenceInstance) {
+        self.tell(|| format!("world, in a copy: fence device {} does not answer", device.device));
+        self.broken_devices.insert((None, device.device.clone()));
+        if switches_guests(&device.agent) {
+            self.broken_devices
+                .extend(conf.nodes.iter().flat_map(Node::hypervisors).map(|it| (None, it.device.clone())));
+            self.guest_answers.extend(conf.nodes.iter().map(|node| (node.id, GuestPower::Refused)));
+        }
+    }
+
+    /// What the regular queries of the fence devices would find.
+    fn silent_methods(&mut self) -> SilentMethods {
+        let mut silent = SilentMethods::new();
+        let Some((by, conf)) = self.first_quorate().and_then(|id| Some((id, self.conf_in_force(id)?))) else {
+            return silent;
+        };
+        for node in &conf.nodes {
+            let methods = node.methods.iter().filter(|it| it.devices.iter().any(|one| self.is_broken(by, one)));
+            silent.extend(methods.map(|method| (node.name.clone(), method.name.clone())));
+        }
+        silent
+    }
+
+    fn cause(&mut self, conf: &Conf, fault: &Fault) {
+        let is_board = |agent: &str| fence_target(agent) == Some(FenceTarget::Board);
+        match fault {
+            Fault::Node { node } => self.switch_off(conf, node, |_| false),
+            Fault::Pair { first, second } => {
+                self.switch_off(conf, first, |_| false);
+                self.switch_off(conf, second, |_| false);
+            }
+            Fault::PlugPulled { node } => self.switch_off(conf, node, |it| is_board(it) || switches_guests(it)),
+            Fault::FenceDevice { device, with, guests } => {
+                self.broken_devices.insert((None, device.clone()));
+                with.iter().for_each(|node| self.switch_off(conf, node, |_| false));
+                guests.iter().for_each(|node| self.switch_off(conf, node, switches_guests));
+            }
+            Fault::Witness { .. } => self.stop_quorum_device(),
+            Fault::Link { .. } if conf.nodes.iter().all(|node| node.altname.is_some()) => {}
+            Fault::Link { .. } => self.split(self.nodes.keys().map(|id| (*id, id.0)).collect()),
+            Fault::SbdDisk { .. } => self.violate(|| "the simulator has no SBD disks".to_owned()),
+        }
+    }
+
+    /// `fails_too` selects the node's fence devices that lose power with it, by their agent.
+    fn switch_off(&mut self, conf: &Conf, name: &NodeName, fails_too: impl Fn(&str) -> bool) {
+        let Some(node) = conf.node(name) else { return };
+        let devices = node.methods.iter().flat_map(|method| &method.devices).filter(|it| fails_too(&it.agent));
+        self.broken_devices.extend(devices.map(|it| (None, it.device.clone())));
+        self.power_off(node.id);
+    }
+
+    /// Runs until the cluster is quiet, and returns which of the `watched` services are served then. Only if all of
+    /// them are expected to be, and are, it does not wait for `DOWN_MS`.
+    fn final_outcome(
+        &mut self,
+        conf: &Conf,
+        watched: &BTreeSet<ServiceName>,
+        expected: &BTreeSet<ServiceName>,
+    ) -> BTreeSet<ServiceName> {
+        let begun = self.now;
+        let mut quiet_since = begun;
+        let mut decisions = self.decisions();
+        loop {
+            let look_at = self.now + LOOK_MS;
+            while self.violation.is_none() && self.tasks.first_key_value().is_some_and(|((at, _), _)| *at <= look_at) {
+                self.step();
+            }
+            self.now = self.now.max(look_at);
+            if std::mem::replace(&mut decisions, self.decisions()) != decisions {
+                quiet_since = self.now;
+            }
+            let outcome = watched & &self.served(conf);
+            let is_quiet = self.now >= quiet_since + QUIET_MS;
+            let is_over = self.now >= begun + DOWN_MS;
+            let has_no_quorum = outcome.is_empty() && is_quiet && self.first_quorate().is_none();
+            if (is_quiet && outcome == *watched && outcome == *expected)
+                || has_no_quorum
+                || is_over
+                || self.violation.is_some()
+            {
+                return outcome;
+            }
+        }
+    }
+
+    fn decisions(&self) -> u64 {
+        self.nodes.values().filter_map(|node| Some(node.daemon.as_ref()?.engine.replicated()?.decided)).sum()
+    }
+
+    fn served(&self, conf: &Conf) -> BTreeSet<ServiceName> {
+        let is_served = |service: &&Service| self.nodes.keys().any(|id| self.serves(*id, service));
+        conf.services.iter().filter(is_served).map(|service| service.name.clone()).collect()
+    }
+
+    /// Whether the node has started the service, its resources really run, and its database acknowledges commits.
+    fn serves(&self, id: NodeId, service: &Service) -> bool {
+        let record = self.daemon(id).and_then(|daemon| daemon.engine.replicated()?.services.get(&service.name));
+        let is_started = record.is_some_and(|it| match it.owner {
+            Some(owner) => owner == id && it.state == ServiceState::Started,
+            None => service.copies,
+        });
+        is_started
+            && (service.tree.is_empty() || self.is_busy(id, service.instance()))
+            && service.database.as_ref().is_none_or(|database| self.acknowledges_commits(&database.name))
+    }
+}
+
+/// Each failure once.
+pub fn listed_failures(survival: &Survival) -> Vec<Fault> {
+    let mut all = survival.survived.clone();
+    for point in &survival.weak_points {
+        if !all.contains(&point.failure) {
+            all.push(point.failure.clone());
+        }
+    }
+    all
+}
+
+/// Each kind of failure is equally likely, however many nodes there are.
+fn take_failure(failures: &mut Vec<Fault>, rng: &mut Rng) -> Fault {
+    let mut kinds = Vec::from_iter(failures.iter().map(std::mem::discriminant));
+    kinds.dedup();
+    let kind = kinds[rng.index(kinds.len())];
+    let of_kind = Vec::from_iter((0..failures.len()).filter(|at| std::mem::discriminant(&failures[*at]) == kind));
+    failures.remove(of_kind[rng.index(of_kind.len())])
+}
+
+fn predicted_down(survival: &Survival, fault: &Fault) -> BTreeSet<ServiceName> {
+    let points = survival.weak_points.iter().filter(|point| point.failure == *fault);
+    points.flat_map(|point| point.services.clone()).collect()
+}
+
+/// The weak points of a node are not listed again for a worse failure of that node.
+fn down_after_node_alone(survival: &Survival, fault: &Fault) -> BTreeSet<ServiceName> {
+    match fault {
+        _ if survival.survived.contains(fault) => BTreeSet::new(),
+        Fault::FenceDevice { guests, .. } if guests.len() > 1 => BTreeSet::new(),
+        Fault::PlugPulled { node } | Fault::FenceDevice { with: Some(node), .. } => {
+            predicted_down(survival, &Fault::Node { node: node.clone() })
+        }
+        _ => BTreeSet::new(),
+    }
+}
