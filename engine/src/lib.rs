@@ -47,6 +47,7 @@ pub use report::adoption::forecast_adoption;
 pub use report::survival::{FailoverPrediction, SilentMethods};
 pub use report::why;
 pub use runner::checks::CHECK_INTERVAL_MS;
+pub use state::address_record::{AddressReport, OutsideHolder, ProbeVerdict};
 pub use state::copies::{Copies, CopyState, Preparation, PreparationStep};
 pub use state::databases::replication::{CopyReport, JobPurpose, PrimaryVacancy, Promotion, Replication};
 pub use state::fencing::doubts::MethodSkipReason;
@@ -58,7 +59,7 @@ pub use state::power_off::PowerOff;
 pub use state::record::{ActiveRequest, ServiceRecord};
 pub use state::replicated::{ConfConflict, Member, Offer, ReplicatedState, RequestRecord, StoredConf};
 pub use state::services::Services;
-pub use state::without_fencing::{AddressObstacle, AddressReport, OutsideHolder, ProbeVerdict};
+pub use state::without_fencing::AddressObstacle;
 pub use types::{
     AfterStop, Branch, ChangeId, Claim, ConfText, Doubt, DoubtCause, Doubts, GuestPower, Incarnation, Intent, Intents,
     MethodAttempt, MethodFinding, NodeLink, NodeLinks, Proof, Proofs, ViewTag, WatchdogDevice,

@@ -13,12 +13,12 @@ use model::status::{Failure, FenceConfirmationKind, FenceDeviceRun, Reason, Requ
 use serde::{Deserialize, Serialize};
 
 use crate::database::{Roster, RosterVersion, SavedRoster};
+use crate::state::address_record::AddressReport;
 use crate::state::copies::CopyState;
 use crate::state::databases::replication::CopyReport;
 use crate::state::fencing::watchdogs::WatchdogPromise;
 use crate::state::removed_resources::Leftover;
 use crate::state::replicated::ReplicatedState;
-use crate::state::without_fencing::AddressReport;
 use crate::types::{
     AfterStop, Branch, ChangeId, Claim, ConfText, GuestPower, Incarnation, Intents, MethodAttempt, MethodFinding,
     ViewTag,

@@ -9,9 +9,9 @@ use model::status::{AddressReason, FactKind, FactSeverity, Reason};
 
 use crate::fold::step::{FoldEffects, Step};
 use crate::message::Hello;
+use crate::state::address_record::{AddressRecord, AddressReport, ReplacedOwner};
 use crate::state::record::{PlacementRound, ServiceRecord};
 use crate::state::replicated::ReplicatedState;
-use crate::state::without_fencing::{AddressRecord, AddressReport, ReplacedOwner};
 
 impl ReplicatedState {
     /// A report of an earlier epoch may describe a time in which the service was moving.

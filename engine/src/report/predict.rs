@@ -25,11 +25,11 @@ use crate::policy::agenda::ServiceQueue;
 use crate::policy::plan::{LocalInputs, LossDetection, PendingDecisions};
 use crate::policy::{make_plan, rebalance};
 use crate::report::fencing::{FenceFaults, FencingProgress};
+use crate::state::address_record::{AddressReport, OutsideHolder, ProbeVerdict};
 use crate::state::copies::{CopyState, PreparationStep};
 use crate::state::copy_tasks::CopyTask;
 use crate::state::record::ServiceRecord;
 use crate::state::replicated::{ReplicatedState, node_name};
-use crate::state::without_fencing::{AddressReport, OutsideHolder, ProbeVerdict};
 use crate::types::{ConfText, ViewTag};
 
 /// After this many rounds, assume that the policy is looping: stop and show the steps so far.

@@ -1,5 +1,6 @@
 //! The state that all members share, and its queries. Nothing here changes it.
 
+pub(crate) mod address_record;
 pub(crate) mod connectivity;
 pub(crate) mod copies;
 pub(crate) mod copy_tasks;

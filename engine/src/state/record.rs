@@ -10,9 +10,9 @@ use model::rhel6_text::ServiceState;
 use model::status::{Command, Failure, Reason, Request, ResourceStatus};
 use serde::{Deserialize, Serialize};
 
+use crate::state::address_record::AddressRecord;
 use crate::state::copies::{Copies, CopyState};
 use crate::state::databases::replication::Replication;
-use crate::state::without_fencing::AddressRecord;
 use crate::types::{AfterStop, Intent};
 
 /// One service. The groups are flattened, because released members expect one JSON object.

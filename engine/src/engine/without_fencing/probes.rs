@@ -11,8 +11,8 @@ use super::AddressWatch;
 use crate::addresses::{AddressTask, ClientResponse, HardwareAddress, ProbeId, ProbeResult};
 use crate::engine::{Engine, EngineOutput};
 use crate::message::Message;
+use crate::state::address_record::{AddressReport, OutsideHolder, ProbeVerdict};
 use crate::state::record::ServiceRecord;
-use crate::state::without_fencing::{AddressReport, OutsideHolder, ProbeVerdict};
 
 /// The pause between probes while a node outside of the partition holds the addresses.
 const CONTEST_PAUSE_MS: u64 = 300;
