@@ -1,40 +1,20 @@
 //! How fence devices and hypervisors respond in a prediction. Only their responses are assumed here; the policy and the
 //! law decide what follows from them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::conf::cluster::watchdog::CorosyncTimes;
 use model::conf::types::{Conf, FenceMethod};
-use model::ids::{NodeId, Time};
+use model::ids::NodeId;
 use model::status::Reason;
 
 use crate::message::{Decision, FenceReport, GuestReport};
 use crate::policy::fencing::delay_ms;
+use crate::report::fence_faults::FenceFaults;
 use crate::report::predict::Simulation;
 use crate::state::fencing::watchdogs::{WatchdogPromise, watchdog_method};
 use crate::state::replicated::node_name;
 use crate::types::{GuestPower, WatchdogDevice};
-
-/// What is wrong with the fence devices. By default, all of them work.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct FenceFaults {
-    /// Methods whose agents fail, by node and position.
-    pub(super) methods: BTreeSet<(NodeId, u32)>,
-    /// Guests that their hypervisor does not report as gone.
-    pub(super) unconfirmed_guests: BTreeSet<NodeId>,
-}
-
-/// The fencing of a prediction so far.
-#[derive(Debug, Clone, Default)]
-pub(super) struct FencingProgress {
-    /// The methods that have failed, by node and position.
-    failed: BTreeSet<(NodeId, u32)>,
-    /// When an agent first acted on a node.
-    pub(super) first_effect: Option<Time>,
-    /// An agent failed before that, which takes an unknown time.
-    pub(super) is_late: bool,
-}
 
 impl Simulation<'_> {
     /// A watchdog that a new configuration adds or changes is expected to work.

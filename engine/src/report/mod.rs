@@ -3,6 +3,7 @@
 pub(crate) mod adoption;
 mod databases;
 mod drill;
+mod fence_faults;
 mod fencing;
 mod predict;
 mod prerequisites;

@@ -24,7 +24,7 @@ use crate::message::{Decision, DecisionMessage, Report, ReportOutcome};
 use crate::policy::agenda::ServiceQueue;
 use crate::policy::plan::{LocalInputs, LossDetection, PendingDecisions};
 use crate::policy::{make_plan, rebalance};
-use crate::report::fencing::{FenceFaults, FencingProgress};
+use crate::report::fence_faults::{FenceFaults, FencingProgress};
 use crate::state::address_record::{AddressReport, OutsideHolder, ProbeVerdict};
 use crate::state::copies::{CopyState, PreparationStep};
 use crate::state::copy_tasks::CopyTask;

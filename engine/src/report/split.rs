@@ -6,7 +6,7 @@ use model::feature::Feature;
 use model::ids::NodeId;
 
 use crate::engine::Engine;
-use crate::report::fencing::FenceFaults;
+use crate::report::fence_faults::FenceFaults;
 use crate::report::predict::Simulation;
 
 /// Of two agents that act within this time, each can switch the other's node off.

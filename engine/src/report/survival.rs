@@ -17,7 +17,7 @@ use model::survival::{Fault, Survival, SurvivalQuery, WeakPoint, WeakPointCause}
 
 use crate::engine::Engine;
 use crate::policy::obstacles::{no_place, obstacle};
-use crate::report::fencing::{FenceFaults, FencingProgress};
+use crate::report::fence_faults::{FenceFaults, FencingProgress};
 use crate::report::predict::Simulation;
 use crate::report::split::sides_merge;
 use crate::report::without_fencing::address_wait;
