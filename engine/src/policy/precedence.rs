@@ -122,6 +122,19 @@ impl Queue<'_, '_> {
         earlier.filter_map(|other| Some((other, self.needed_node(other)?))).filter(|_| !self.has_evicted(service))
     }
 
+    /// The earlier services for which others are leaving a node, with that node, if this one could take their memory or
+    /// processors meanwhile. The others would then return, and might have to leave again and again.
+    pub(crate) fn awaited_room<'s>(&'s self, service: &'s Service) -> impl Iterator<Item = (&'s ServiceName, NodeId)> {
+        let conf = self.conf;
+        let competitors = conf.sized_services().take_while(|_| !service.rules.demand.is_empty());
+        let is_earlier = move |other: &&Service| conf.precedence(&other.name) < conf.precedence(&service.name);
+        let displaces = move |other: &&Service| conf.apart_from(&other.name, true).next().is_some();
+        competitors.filter(displaces).filter(is_earlier).filter_map(move |other| {
+            let node = self.needed_node(&other.name).filter(|node| self.load.veto(*node, other).is_some())?;
+            (!self.has_evicted(&service.name)).then_some((&other.name, node))
+        })
+    }
+
     /// A dependency that is about to give way. If the service started, it could take the room for which
     /// that one stops, and both would start and stop without end.
     pub(crate) fn leaving_dependency<'s>(&self, service: &'s Service) -> Option<&'s ServiceName> {

@@ -134,16 +134,32 @@ impl ServiceView<'_> {
         self.record.copies.next.is_some_and(|next| next.on == node)
     }
 
-    /// Removes the nodes that earlier services need for their start. Returns the wait for one of those.
-    pub(super) fn keep_clear(&self, ranked: &mut Vec<Rank>, load: &Load<'_>) -> Option<Wait> {
+    /// Removes the nodes that other services need for their start. Returns the wait for one of those.
+    pub(super) fn keep_clear(&self, service: &Service, ranked: &mut Vec<Rank>, load: &Load<'_>) -> Option<Wait> {
+        let queue = self.queue(load);
+        let starts = queue.claims(self.name).chain(queue.awaited_room(service));
+        let starts = starts.map(|(other, node)| (Wait::Start(other.clone()), node));
+        let moves = self.prepared_exclusive_moves(load).map(|(other, node)| (Wait::Move(other.clone()), node));
         let mut wait = None;
-        for (other, node) in self.queue(load).claims(self.name) {
+        for (reason, node) in starts.chain(moves) {
             if let Some(at) = ranked.iter().position(|rank| rank.node == node) {
                 ranked.remove(at);
-                wait = Some(Wait::Start(other.clone()));
+                wait = Some(reason);
             }
         }
         wait
+    }
+
+    /// For a service that is down anyway: the nodes on which exclusive services are prepared. Its start would end such
+    /// a move, although it may have the node only because that move keeps a third service away.
+    fn prepared_exclusive_moves(&self, load: &Load<'_>) -> impl Iterator<Item = (&ServiceName, NodeId)> {
+        let is_down = self.record.state == ServiceState::Stopped && self.record.order.is_none();
+        let others = self.conf.exclusive_services().iter().filter(move |_| is_down && self.conf.has_rules(self.name));
+        others.filter_map(move |other| {
+            let record = self.state.services.get(other).filter(|it| it.owner.is_some() && it.copies.next.is_some())?;
+            load.note_asked();
+            Some((other, self.state.heading(self.conf, record)?))
+        })
     }
 
     /// A partner must first leave another node, or the decision that brings it to this one must be delivered.

@@ -513,7 +513,7 @@ impl ServiceView<'_> {
         if let Some(wait) = copies.or_else(|| self.await_replicas(service, &ranked, now)) {
             return NextStep::Wait(wait);
         }
-        let gives_way = self.keep_clear(&mut ranked, load);
+        let gives_way = self.keep_clear(service, &mut ranked, load);
         let Some((node, choice)) = self.choose(service, &ranked, now) else {
             if let Some(wait) = gives_way.or_else(|| self.await_room(load)) {
                 return NextStep::Wait(wait);
