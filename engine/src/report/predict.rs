@@ -20,7 +20,7 @@ use crate::engine::{Engine, JoinedState};
 use crate::event::LeftReason;
 use crate::fold::step::FoldEffects;
 use crate::law::Proposal;
-use crate::message::{Decision, DecisionMessage, Report, ReportOutcome};
+use crate::message::{Decision, DecisionMessage, Hello, Rejoin, Report, ReportOutcome};
 use crate::policy::agenda::ServiceQueue;
 use crate::policy::plan::{LocalInputs, LossDetection, PendingDecisions};
 use crate::policy::{make_plan, rebalance};
@@ -29,8 +29,8 @@ use crate::state::address_record::{AddressReport, OutsideHolder, ProbeVerdict};
 use crate::state::copies::{CopyState, PreparationStep};
 use crate::state::copy_tasks::CopyTask;
 use crate::state::record::ServiceRecord;
-use crate::state::replicated::{ReplicatedState, node_name};
-use crate::types::{ConfText, ViewTag};
+use crate::state::replicated::{Member, ReplicatedState, node_name};
+use crate::types::{Claim, ConfText, ViewTag};
 
 /// After this many rounds, assume that the policy is looping: stop and show the steps so far.
 const ROUNDS_MAX: usize = 200;
@@ -172,6 +172,35 @@ impl<'a> Simulation<'a> {
         self.change(|state, conf, folded| state.fold_membership(at, conf, ViewTag(0), nodes, folded));
     }
 
+    /// A lost node returns from the other side of a split, where it has run these services. It stops those that it does
+    /// not own.
+    pub(super) fn rejoin(&mut self, node: NodeId, member: &Member, running: BTreeSet<ServiceName>) {
+        let at = self.now;
+        let hello = Hello {
+            nonce: 0,
+            at,
+            view: ViewTag(0),
+            incarnation: member.incarnation,
+            boot: member.boot.clone(),
+            protocol: member.protocol,
+            state: None,
+            claims: running.into_iter().map(|service| (service, Claim::Full)).collect(),
+            instances: BTreeMap::new(),
+            conf: Some(self.state.conf.clone()),
+            withheld_conf: None,
+            intents: None,
+            partition: None,
+            rejoin: Some(Rejoin::default()),
+        };
+        self.ring.push(node);
+        self.losses.remove(&node);
+        self.until = at.plus_ms(HORIZON_MS);
+        self.change(|state, conf, folded| {
+            state.fold_hello(at, conf, node, &hello, folded);
+            state.fold_ready(at, conf, node, member.incarnation, true, folded);
+        });
+    }
+
     /// The owner reports that the resource of a drill is not running.
     fn fail(&mut self, service: &ServiceName) -> Result<(), Refusal> {
         let (at, engine) = (self.now, self.engine);
@@ -253,6 +282,7 @@ impl<'a> Simulation<'a> {
     /// Runs the policy until nothing changes.
     pub(super) fn settle(&mut self, faults: &FenceFaults) {
         let has_rules = self.conf.services.iter().any(|service| self.conf.has_rules(&service.name));
+        let skips_fencing = self.conf.services_without_fencing().next().is_some();
         for _ in 0..ROUNDS_MAX {
             let plan = make_plan(
                 &self.state,
@@ -270,7 +300,14 @@ impl<'a> Simulation<'a> {
             );
             let decided = plan.decisions.into_iter().filter(|(decision, reason)| self.decide(decision, reason)).count();
             // Placement rules react to a move when it is decided, long before its agents have finished.
-            let reported = !(decided > 0 && has_rules) && self.report(faults);
+            let mut reported = false;
+            if decided == 0 || !has_rules {
+                reported = self.report();
+                // A failover without fencing is quicker than a fence agent.
+                if !(skips_fencing && (decided > 0 || reported)) {
+                    reported |= self.report_fences(faults);
+                }
+            }
             match plan.wake_at.filter(|at| *at <= self.until) {
                 _ if decided > 0 || reported => {}
                 Some(at) => self.now = at,
@@ -304,9 +341,11 @@ impl<'a> Simulation<'a> {
         true
     }
 
-    /// Completes all pending tasks in the state.
-    fn report(&mut self, faults: &FenceFaults) -> bool {
+    /// Completes all pending tasks in the state, except fencing.
+    fn report(&mut self) -> bool {
         let at = self.now;
+        // A copy stops with its dependency, however soon that runs again.
+        let mut reported = self.report_copies();
         let due: Vec<(NodeId, Report)> = self
             .state
             .services
@@ -326,15 +365,18 @@ impl<'a> Simulation<'a> {
             let report = Report { at, incarnation, service: name.clone(), epoch: record.epoch, outcome };
             Some((preparation.on, report))
         });
-        let due: Vec<(NodeId, Report)> = prepared.chain(due).collect();
-        let mut reported = false;
+        let mut due: Vec<(NodeId, Report)> = prepared.chain(due).collect();
+        // Beside a lost node, a copy that has stopped cannot start again. So the worst order is: stops end first.
+        let is_stop = |(_, report): &(NodeId, Report)| report.outcome == ReportOutcome::Stopped;
+        let is_race = !self.state.lost.is_empty() && !self.conf.services_with_copies().is_empty();
+        if is_race && (reported || due.iter().any(is_stop)) {
+            due.retain(is_stop);
+        }
         for (owner, report) in due {
             self.change(|state, conf, folded| state.fold_report(conf, owner, &report, folded));
             reported = true;
         }
-        reported |= self.report_fences(faults);
         reported |= self.report_addresses();
-        reported |= self.report_copies();
         reported |= self.report_replicas();
         reported |= self.report_databases();
         let ReplicatedState { leftovers, services, .. } = &mut self.state;

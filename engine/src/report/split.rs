@@ -4,8 +4,10 @@
 use model::conf::types::Conf;
 use model::feature::Feature;
 use model::ids::NodeId;
+use model::rhel6_text::ServiceState;
 
 use crate::engine::Engine;
+use crate::engine::membership::merging::wins_by_actions;
 use crate::report::fence_faults::FenceFaults;
 use crate::report::predict::Simulation;
 
@@ -51,4 +53,27 @@ impl Engine {
 pub(super) fn sides_merge(sides: &[Simulation<'_>]) -> bool {
     let spares_all = |side: &Simulation<'_>| side.state.lost.keys().all(|node| side.state.is_spared(*node));
     sides.iter().all(|side| side.state.supports(Feature::MergedHalves) && spares_all(side))
+}
+
+/// The cluster once the link has returned. Services without fencing have moved during the split, so the placement rules
+/// may then stop others. `None` if there are no such services, or if the other nodes do not simply rejoin.
+pub(super) fn after_reunion<'a>(before: &Simulation<'a>, sides: &[Simulation<'a>]) -> Option<Simulation<'a>> {
+    before.conf.services_without_fencing().next()?;
+    if !sides_merge(sides) {
+        return None;
+    }
+    let wins = |one: &Simulation<'_>, other: &Simulation<'_>| {
+        wins_by_actions(&one.state.partition()?, &other.state.partition()?)
+    };
+    let winner =
+        sides.iter().reduce(|first, second| if wins(first, second) == Some(false) { second } else { first })?;
+    let mut reunited = winner.clone();
+    for (&node, member) in before.state.members.iter().filter(|(node, _)| winner.state.lost.contains_key(node)) {
+        let own_side = sides.iter().filter(|side| side.state.members.contains_key(&node));
+        let records = own_side.flat_map(|side| side.state.services.iter());
+        let running = records.filter(|(_, record)| record.owner == Some(node) && record.state == ServiceState::Started);
+        reunited.rejoin(node, member, running.map(|(name, _)| name.clone()).collect());
+    }
+    reunited.settle(&FenceFaults::default());
+    Some(reunited)
 }

@@ -19,7 +19,7 @@ use crate::engine::Engine;
 use crate::policy::obstacles::{no_place, obstacle};
 use crate::report::fence_faults::{FenceFaults, FencingProgress};
 use crate::report::predict::Simulation;
-use crate::report::split::sides_merge;
+use crate::report::split::{after_reunion, sides_merge};
 use crate::report::without_fencing::address_wait;
 use crate::state::replicated::node_name;
 
@@ -55,19 +55,23 @@ struct Trial {
 /// The cluster after a failure: no side without quorum, and two if a split leaves both halves running.
 struct Aftermath<'a> {
     sides: Vec<Simulation<'a>>,
+    /// After a split: the cluster when its sides have merged again.
+    reunited: Option<Simulation<'a>>,
 }
 
 impl<'a> Aftermath<'a> {
     /// Of two sides that cannot merge, either may have to stop its services when they meet again.
     fn serves(&self, name: &ServiceName) -> bool {
         let count = self.sides.iter().filter(|side| serves(side, name)).count();
-        count > 0 && (count == self.sides.len() || sides_merge(&self.sides))
+        let survives_split = count > 0 && (count == self.sides.len() || sides_merge(&self.sides));
+        survives_split && self.reunited.as_ref().is_none_or(|reunited| runs(reunited, name))
     }
 
     /// The side that explains why a service is down.
     fn side_without(&self, name: &ServiceName) -> Option<&Simulation<'a>> {
         let is_owner = |side: &&Simulation<'_>| runs(side, name);
-        self.sides.iter().filter(|side| !serves(side, name)).max_by_key(is_owner)
+        let reunited = self.reunited.as_ref().filter(|_| self.sides.iter().any(|side| serves(side, name)));
+        reunited.or_else(|| self.sides.iter().filter(|side| !serves(side, name)).max_by_key(is_owner))
     }
 }
 
@@ -260,16 +264,18 @@ impl Engine {
     fn after_failure<'a>(&self, before: &Simulation<'a>, trial: &Trial, known: &FenceFaults) -> Aftermath<'a> {
         let faults = fence_faults(&before.conf, trial, known);
         if matches!(trial.fault, Fault::Link { .. }) && !has_second_link(&before.conf) {
-            return Aftermath { sides: self.sides_of_split(before, &faults) };
+            let sides = self.sides_of_split(before, &faults);
+            let reunited = after_reunion(before, &sides);
+            return Aftermath { sides, reunited };
         }
         let mut after = before.clone();
         after.lose_all(&trial.lost);
         let has_witness = !matches!(trial.fault, Fault::Witness { .. });
         if after.state.members.is_empty() || !self.keeps_quorum(&after.conf, &after.ring, has_witness) {
-            return Aftermath { sides: Vec::new() };
+            return Aftermath { sides: Vec::new(), reunited: None };
         }
         after.settle(&faults);
-        Aftermath { sides: vec![after] }
+        Aftermath { sides: vec![after], reunited: None }
     }
 }
 

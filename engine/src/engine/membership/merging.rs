@@ -104,7 +104,7 @@ impl History<'_> {
 }
 
 /// Compares two quorate sides by what they did during the split. `None`: that does not decide.
-fn wins_by_actions(mine: &Partition, theirs: &Partition) -> Option<bool> {
+pub(crate) fn wins_by_actions(mine: &Partition, theirs: &Partition) -> Option<bool> {
     if mine.treats_as_off(theirs) != theirs.treats_as_off(mine) {
         return Some(mine.treats_as_off(theirs));
     }
@@ -127,7 +127,7 @@ impl Partition {
 
 impl ReplicatedState {
     /// The side of a split that has this state.
-    pub(super) fn partition(&self) -> Option<Partition> {
+    pub(crate) fn partition(&self) -> Option<Partition> {
         if !self.supports(Feature::MergedHalves) {
             return None;
         }

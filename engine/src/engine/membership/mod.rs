@@ -3,7 +3,7 @@
 mod cluster_stop;
 mod joining;
 mod leaving;
-mod merging;
+pub(crate) mod merging;
 pub(crate) mod progress;
 mod quorum;
 mod releases;

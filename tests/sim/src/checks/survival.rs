@@ -62,7 +62,9 @@ impl Sim {
             FailureSample::All => usize::MAX,
             FailureSample::Some | FailureSample::None => return,
         };
-        if self.has_private_doubts() {
+        // An agent that still hangs from the time of faults would be a second failure.
+        let has_failing_agent = self.nodes.values().flat_map(|node| node.runs.values()).any(|run| run.code != Some(0));
+        if has_failing_agent || self.has_private_doubts() {
             return;
         }
         let mut world = self.calm_copy();
@@ -117,8 +119,11 @@ impl Sim {
         let is_split = world.sides.values().any(|side| *side != 0);
         let has_two_sides =
             is_split && world.nodes.keys().all(|id| world.daemon(*id).is_some() == self.daemon(*id).is_some());
-        // The prediction assumes the worst of a race with a failing agent, and of two sides that cannot merge.
-        let is_uncertain = (is_split && !self.broken_devices.is_empty()) || (has_two_sides && !world.can_merge());
+        // The prediction assumes the worst of a race with a failing agent, and of two sides that cannot merge. It also
+        // assumes that the service addresses are on the link that fails.
+        let is_uncertain = (is_split && (!self.broken_devices.is_empty() || self.network.survives_splits))
+            || (has_two_sides && !world.can_merge())
+            || has_racing_copies(&conf);
         if has_two_sides {
             world.heal_network();
             outcome = &outcome & &world.final_outcome(&conf, &served, &expected);
@@ -162,7 +167,13 @@ impl Sim {
                 return Some(());
             }
             Handicap::Standby => drop(self.request(node.id, Command::Standby { node: node.name.clone() })),
-            Handicap::Left => self.leave(node.id),
+            Handicap::Left => {
+                self.leave(node.id);
+                let until = self.now + DOWN_MS;
+                while self.violation.is_none() && self.daemon(node.id).is_some() && self.now < until {
+                    self.step();
+                }
+            }
             Handicap::Frozen => {
                 self.request(node.id, Command::Freeze { service: rng.pick(&conf.services)?.name.clone() });
             }
@@ -277,6 +288,12 @@ impl Sim {
             && (service.tree.is_empty() || self.is_busy(id, service.instance()))
             && service.database.as_ref().is_none_or(|database| self.acknowledges_commits(&database.name))
     }
+}
+
+/// Whether a copy is kept if the services that need it stop more slowly than its dependency fails over.
+fn has_racing_copies(conf: &Conf) -> bool {
+    let follows = |service: &&Service| service.copies && service.depend.iter().any(|it| conf.skips_fencing(it));
+    conf.services.iter().filter(follows).any(|copy| conf.services.iter().any(|user| user.needs.contains(&copy.name)))
 }
 
 /// Each failure once.

@@ -370,6 +370,37 @@ fn split_without_fence_methods_is_survived_only_by_members_that_merge() {
     );
 }
 
+/// A service without fencing, with the last part of its address.
+fn floating(name: &str, number: u8, attributes: &str) -> String {
+    format!(
+        "<service name='{name}' require_fencing='0' {attributes}><ip address='10.0.0.{number}'/>\
+         <script name='{name}' file='/{name}'/></service>"
+    )
+}
+
+fn pair_without_fencing(rm: String) -> Cluster {
+    Cluster { nodes: 2, top: TWO_NODE, links: 1, methods: String::new(), rm }
+}
+
+#[test]
+fn copy_stops_with_its_dependency_and_waits_for_fencing() {
+    let copies = WEB.replace("name='web'>", "name='web' copies='all' depend='service:proxy'>");
+    let sim = pair_without_fencing(floating("proxy", 1, "") + &copies).start();
+    let points = verified(&sim, &SilentMethods::new());
+    assert!(
+        points.iter().any(|it| it.starts_with("If n1 fails, web stays down. n1 has no fence method")),
+        "{points:?}"
+    );
+}
+
+#[test]
+fn service_that_cannot_follow_its_partner_stays_down_after_a_split() {
+    let services = floating("proxy", 1, "") + &floating("web", 2, "domain='east'");
+    let sim = pair_without_fencing(format!("{ONLY_N1}{services}<together services='proxy web'/>")).start();
+    let found = of_link(verified(&sim, &SilentMethods::new()));
+    assert!(found.starts_with("If the network of link 0 fails, web stays down"), "{found}");
+}
+
 #[test]
 fn silent_method_counts_unless_a_new_configuration_changes_it() {
     let dump = "<method name='dump'><device name='dump'/></method>";
