@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::addresses::{AddressJob, AddressTask, ClientResponse, HardwareAddress, HolderClaim, ProbeId, ProbeResult};
 use engine::{Event, Run};
 use model::conf::services::without_fencing::FloatingAddress;
-use model::ids::{NodeId, ResourceName, ServiceName};
+use model::ids::{Epoch, NodeId, ResourceName, ServiceName};
 use model::rhel6_text::ServiceState;
 
 use crate::conf::Spec;
@@ -38,6 +38,9 @@ pub struct ServiceNetwork {
     is_watched: bool,
     /// Nodes that have yielded a service, by instance. Its server may still be stopping there.
     yielded: BTreeSet<(NodeId, ServiceName)>,
+    /// Starts that began while their node was separated from another one: the two nodes, the instance and the epoch.
+    /// Such a start continues when the nodes meet, while the server is still stopping on the other one.
+    separated_starts: BTreeSet<(NodeId, NodeId, ServiceName, Epoch)>,
 }
 
 #[derive(Debug, Clone)]
@@ -218,10 +221,30 @@ impl Sim {
         if run.resource.kind == "fs" && node.running.iter().any(|(_, resource)| *resource == run.resource.name) {
             return false;
         }
-        let state_of = |id| self.daemon(id).and_then(|daemon| daemon.engine.replicated());
-        let is_same_history = state_of(id).map(|state| state.branch) == state_of(other).map(|state| state.branch);
+        let is_separated = |epoch| self.network.separated_starts.contains(&(id, other, run.instance.clone(), epoch));
         self.network.yielded.contains(&(other, run.instance.clone()))
-            || (self.skips_fencing(id, &run.service) && !is_same_history)
+            || self.epoch_of(id, run).is_some_and(is_separated)
+    }
+
+    /// A resource of a service without fencing starts. The nodes from which `id` is separated may run it, too.
+    pub(crate) fn note_start_without_fencing(&mut self, id: NodeId, run: &Run) {
+        self.begin_to_watch_holders();
+        let Some(epoch) = self.epoch_of(id, run) else { return };
+        let others = Vec::from_iter(self.nodes.keys().copied().filter(|other| self.are_separated(id, *other)));
+        self.network.separated_starts.extend(others.into_iter().map(|other| (id, other, run.instance.clone(), epoch)));
+    }
+
+    fn epoch_of(&self, id: NodeId, run: &Run) -> Option<Epoch> {
+        Some(self.daemon(id)?.engine.replicated()?.services.get(&run.service)?.epoch)
+    }
+
+    /// The nodes have different histories, or one has given the other up: a daemon that lags is fenced on request.
+    fn are_separated(&self, one: NodeId, other: NodeId) -> bool {
+        let state_of = |id| self.daemon(id).and_then(|daemon| daemon.engine.replicated());
+        let has_lost = |id, lost| state_of(id).is_some_and(|state| state.lost.contains_key(&lost));
+        state_of(one).map(|state| state.branch) != state_of(other).map(|state| state.branch)
+            || has_lost(one, other)
+            || has_lost(other, one)
     }
 
     /// An address may have come to a second node.

@@ -158,7 +158,7 @@ impl Sim {
         let service = &run.service;
         let others: Vec<NodeId> = self.nodes.keys().copied().filter(|other| *other != id).collect();
         if self.skips_fencing(id, service) {
-            self.begin_to_watch_holders();
+            self.note_start_without_fencing(id, run);
         }
         let runs_it =
             |other: &NodeId| self.is_busy_alone(*other, &run.instance) && !self.may_run_twice(id, *other, run);

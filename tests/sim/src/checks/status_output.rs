@@ -4,7 +4,7 @@ use engine::{Decision, Message, why};
 use model::ids::{NodeId, NodeName, ServiceName, Time};
 use model::placement::why::{Assumption, NodeEligibility, Test, TestOutcome};
 use model::rhel6_text::ServiceState;
-use model::status::{ClusterStatus, CopyStatus, ServiceStatus};
+use model::status::{AddressReason, ClusterStatus, CopyStatus, Reason, ServiceStatus};
 
 use super::progress;
 use crate::sim::Sim;
@@ -24,7 +24,16 @@ impl Sim {
         };
         let there = explanation.nodes.iter().find(|node| node.node.0 == format!("n{on}"));
         let candidate = there.is_some_and(|node| matches!(node.verdict, NodeEligibility::Candidate { .. }));
-        if !candidate || !why::lets_run(&explanation) {
+        // A node without a carrier is the last resort, when other starts of the same plan have taken the better ones.
+        let lacks_carrier = |test: &Test| {
+            let Test::WithoutFencing { waits_for: Some(Reason::WithoutFencing { why, .. }) } = test else {
+                return false;
+            };
+            *why == AddressReason::NoCarrier
+        };
+        let has_no_loss = daemon.engine.replicated().is_some_and(|state| state.lost.is_empty());
+        let is_last_resort = has_no_loss && there.is_some_and(|node| node.tests.iter().any(lacks_carrier));
+        if !(candidate || is_last_resort) || !why::lets_run(&explanation) {
             self.violate(|| {
                 format!("n{id} starts {service} on n{on}, but explains that it may not run there: {explanation:?}")
             });
