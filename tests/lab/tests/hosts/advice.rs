@@ -1,6 +1,7 @@
 //! For tests that do what an administrator does: read what a command shows, and follow its advice.
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
+#![expect(clippy::print_stdout, reason = "a failed test shows the advice that it has followed")]
 
 use std::time::Duration;
 
@@ -48,6 +49,7 @@ pub(crate) fn cause(cluster: &Cluster, host: usize, code: &str) -> Value {
 pub(crate) fn follow(cluster: &Cluster, host: usize, code: &str) {
     let cause = cause(cluster, host, code);
     let on = (1..=cluster.options.hosts).find(|&host| cause["run_on"] == host_name(host).as_str()).unwrap_or(host);
+    println!("following the advice on node{on}: {cause}");
     sh(cluster, on, cause["command"].as_str().unwrap_or_else(|| panic!("no command: {cause}")));
 }
 

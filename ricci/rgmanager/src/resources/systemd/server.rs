@@ -237,8 +237,10 @@ impl Server {
         let words = |units: Vec<&Unit>| Vec::from_iter(units.iter().map(|unit| shell_word(&unit.id))).join(" ");
         let (triggers, others): (Vec<_>, Vec<_>) = self.permanent_units().partition(|unit| unit.is_trigger());
         let stop = format!("systemctl stop {}", words([triggers, others].concat()));
+        // A unit that is starting has no processes yet, but will have them when the command is run.
         let leaves = |unit: &&Unit| {
-            (unit.leaves_processes || unit.is_at_rest()) && !unit.processes.is_empty() && !is_needed_by_node(&unit.id)
+            let is_left = if unit.is_at_rest() { !unit.processes.is_empty() } else { unit.leaves_processes };
+            is_left && !is_needed_by_node(&unit.id)
         };
         let leaving = words(self.units.iter().filter(leaves).collect());
         Some(match leaving.is_empty() || allows_leftovers {
