@@ -189,8 +189,9 @@ fn two_commands_bring_back_the_page_and_every_archived_row() {
     let owner = hosts.served_by().unwrap();
     let boot = hosts.lab.boot_id(owner).unwrap();
     hosts.sh(3 - owner, &format!("fence_node node{owner}"));
-    hosts.wait_served(|host| host != owner);
     wait_for("the reboot", LIMIT, || hosts.lab.boot_id(owner).ok().filter(|new| *new != boot)).unwrap();
+    // A host boots before the fence agent has ended, so it may get its service again.
+    hosts.wait_served(|_| true);
     hosts.shows(OUTSIDER, &story.query("select count(*) from numbers"), "300\n");
 }
 
