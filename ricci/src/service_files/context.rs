@@ -8,6 +8,7 @@ use model::conf::services::service_files::{FileSet, objection};
 use model::conf::types::Conf;
 use model::control_socket::{Reply, SocketRequest};
 use model::ids::{NodeName, ServiceName};
+use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::{Sentence, Text};
 use model::status::{ClusterStatus, ServiceStatus};
@@ -16,6 +17,7 @@ use node::corosync::addresses::Addresses;
 use rgmanager::service_files::Result;
 use rgmanager::service_files::edits::Edits;
 use rgmanager::service_files::normalize::NodeNames;
+use rgmanager::service_files::program_roots::ProgramRoots;
 use rgmanager::service_files::programs::ProgramScanner;
 use rgmanager::service_files::replica::Replica;
 use rgmanager::service_files::scan::Scanner;
@@ -65,7 +67,7 @@ pub(super) struct Proposal {
     /// Those of them to which only links lead.
     pub(super) linked: BTreeSet<String>,
     /// Only their programs are compared.
-    pub(super) program_roots: BTreeSet<String>,
+    pub(super) program_roots: ProgramRoots,
     /// The declaration at that time.
     pub(super) declared: FileSet,
     pub(super) at: Instant,
@@ -161,6 +163,11 @@ impl Context {
 
     pub(super) fn owner(&self) -> Option<&NodeName> {
         self.shown()?.owner.as_ref().filter(|_| self.status.quorum.quorate)
+    }
+
+    /// Whether the service is starting or stopping on this node.
+    pub(super) fn is_changing_here(&self) -> bool {
+        self.owner() == Some(&self.me) && self.shown().is_some_and(|service| service.state != ServiceState::Started)
     }
 
     pub(super) fn is_member(&self, node: &NodeName) -> bool {

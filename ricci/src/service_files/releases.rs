@@ -8,6 +8,7 @@ use model::ids::NodeName;
 use model::sentence;
 use model::sentence::Sentence;
 use node::atomic_files::off_loop;
+use rgmanager::service_files::program_roots::ProgramRoots;
 use rgmanager::service_files::programs::ProgramListing;
 use rgmanager::service_files::{Result, proposal};
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,9 @@ pub(super) struct Release {
     listings: Listings,
     /// Targets of links in the settings that do not fit into the limits of their comparison.
     large_targets: Vec<String>,
+    /// The programs that the owner cannot list, each with the reason.
+    #[serde(default)]
+    skipped: Vec<Sentence>,
 }
 
 #[derive(Default)]
@@ -35,7 +39,8 @@ pub(super) struct ReleaseComparison {
 
 pub(super) async fn of_owner(ctx: &Context) -> Result<Release> {
     let compared = open_paths(ctx, None, false).await?;
-    let mut roots = lock(&ctx.kept.proposed).as_ref().map(|kept| kept.program_roots.clone()).unwrap_or_default();
+    let ProgramRoots { paths: mut roots, skipped } =
+        lock(&ctx.kept.proposed).as_ref().map(|kept| kept.program_roots.clone()).unwrap_or_default();
     roots.retain(|root| !is_declared(ctx, root));
     let all = FileSet { paths: &compared.paths | &ctx.files.paths, ..FileSet::default() };
     let tree = ctx.scanned(&compared, |_, tree| Ok(tree)).await?;
@@ -45,7 +50,7 @@ pub(super) async fn of_owner(ctx: &Context) -> Result<Release> {
         Ok(&proposal::linked(&all, &tree, ctx.allows()) | &proposal::linked(&all, &disk, ctx.allows()))
     });
     let large_targets = large_targets.await?.into_iter().collect();
-    Ok(Release { listings: list(ctx, roots, settings).await, large_targets })
+    Ok(Release { listings: list(ctx, roots, settings).await, large_targets, skipped })
 }
 
 async fn list(ctx: &Context, roots: BTreeSet<String>, settings: FileSet) -> Listings {
@@ -61,10 +66,10 @@ async fn list(ctx: &Context, roots: BTreeSet<String>, settings: FileSet) -> List
 }
 
 pub(super) async fn compare(ctx: &Context, owner: &NodeName) -> Result<ReleaseComparison> {
-    let Release { listings, large_targets } = ctx.ask(owner, Question::Release).await?;
+    let Release { listings, large_targets, skipped } = ctx.ask(owner, Question::Release).await?;
     let listed = listings.iter().filter(|(_, listing)| listing.is_ok()).map(|(root, _)| root.clone());
     let own = list(ctx, listed.collect(), FileSet::default()).await;
-    let mut found = ReleaseComparison::default();
+    let mut found = ReleaseComparison { skipped, ..ReleaseComparison::default() };
     let mut with_data: Vec<String> = Vec::new();
     for (root, theirs) in &listings {
         match (theirs, own.get(root)) {

@@ -8,7 +8,6 @@ use base64::engine::general_purpose::STANDARD;
 use commands::terminal::clock;
 use management::wire::service_files::{file_list, sync_command};
 use model::ids::NodeName;
-use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::{Sentence, Text};
 use node::atomic_files::off_loop;
@@ -97,8 +96,7 @@ async fn write_and_test(ctx: &Context, taking: IncomingVersion, adopts: bool, be
     // A start after this line changes the mark, and one before it shows in the status.
     let (start, store) = (ctx.store.last_start(), ctx.store.clone());
     let now = ctx.renewed().await?;
-    let starts_here = now.owner() == Some(&ctx.me) && now.shown().is_some_and(|it| it.state != ServiceState::Started);
-    if now.owner() != ctx.owner() || now.files != ctx.files || starts_here {
+    if now.owner() != ctx.owner() || now.files != ctx.files || now.is_changing_here() {
         return Err(interrupted());
     }
     let may_go_on = move || store.last_start() == start;

@@ -3,7 +3,8 @@
 //!
 //! `version`, `normalize`, `edits` and `rules` are pure. `proposal` finds the paths of a server with `packages`. `scan`
 //! reads them, `replace` opens them without following a link, and `store` keeps contents and versions. `replica` joins
-//! these for one service on one node. `programs` lists a release that no package has installed, only for a comparison.
+//! these for one service on one node. `program_roots` finds a release that no package has installed, and `programs`
+//! lists it, only for a comparison.
 //! After `failed_starts`, its `fallback` goes back to a version that has `served`.
 
 mod accounts;
@@ -13,6 +14,7 @@ pub(crate) mod failed_starts;
 pub mod fallback;
 pub mod normalize;
 pub mod packages;
+pub mod program_roots;
 pub mod programs;
 pub mod proposal;
 mod replace;
@@ -65,6 +67,7 @@ pub(crate) fn read_output(text: &str) {
     let names = normalize::NodeNames::new(["node1.example".to_owned(), "10.0.0.1".to_owned()]);
     drop((normalize::ContentSummary::of("/etc/a", text.as_bytes(), &names), proposal::named_paths(text)));
     drop(packages::installed(text));
+    assert!(program_roots::paths_in(text).iter().all(|path| service_files::is_plain(path) && text.contains(path)));
     let (paths, except) = text.split_once('\n').unwrap_or_default();
     service_files::FileSet::read(paths, except).covers(paths);
 }

@@ -105,7 +105,7 @@ impl ProgramScanner {
 }
 
 /// Some archives and scripts make every file executable.
-fn is_program(path: &str, stat: &Stat) -> bool {
+pub(super) fn is_program(path: &str, stat: &Stat) -> bool {
     let name = path.rsplit('/').next().unwrap_or_default();
     let is_data = [".db", ".json", ".log", ".sqlite", ".sqlite3", ".txt"].iter().any(|ending| name.ends_with(ending));
     ENDINGS.split(' ').any(|ending| path.ends_with(ending)) || (stat.st_mode & 0o100 != 0 && !is_data)
@@ -191,7 +191,7 @@ impl Walk<'_> {
 }
 
 /// Servers write generated code and the files of their users into such folders.
-fn is_cache(name: &str) -> bool {
+pub(super) fn is_cache(name: &str) -> bool {
     [".cache", ".npm", "cache", "data", "log", "logs", "storage", "temp", "tmp", "uploads", "var", "work"]
         .contains(&name)
 }

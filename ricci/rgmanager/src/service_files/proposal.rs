@@ -11,10 +11,11 @@ use model::conf::services::service_files::{FileSet, PATHS_MAX, is_plain, is_with
 use node::atomic_files::off_loop;
 
 use super::packages::Packages;
+use super::program_roots::{self, ProgramHints, ProgramRoots};
 use super::scan::Scanner;
 use super::version::{Content, Tree};
 use super::{Result, cannot_read};
-use crate::resources::systemd::{self, Bus, Server, is_needed_by_node};
+use crate::resources::systemd::{self, Bus, Server, Unit, is_needed_by_node};
 
 const SHOW_WAIT: Duration = Duration::from_secs(20);
 const PROPERTIES: &str = "--property=ExecStartPre,ExecStart,Environment,EnvironmentFiles,WorkingDirectory,User";
@@ -25,10 +26,6 @@ const OF_OTHERS: &str = "alternatives apache2 apm apparmor apparmor.d apt avahi 
     sysctl.d systemd tmpfiles.d udev ufw xinetd.d dhcp/dhclient-enter-hooks.d dhcp/dhclient-exit-hooks.d";
 /// Where administrators install files.
 const LOCAL: [&str; 3] = ["/etc/", "/opt/", "/usr/local/"];
-/// Each folder in one of these belongs to one application.
-const APPLICATIONS: [&str; 4] = ["/opt/", "/srv/", "/usr/local/", "/var/www/"];
-/// Folders of `/usr/local` that all applications share.
-const SHARED: [&str; 7] = ["bin", "etc", "lib", "libexec", "sbin", "share", "var"];
 /// Endings of the files that a server writes.
 const OUTPUT: [&str; 9] = ["log", ".pid", ".sock", ".lock", ".out", ".db", ".sqlite", ".sqlite3", ".state"];
 
@@ -44,6 +41,7 @@ struct UnitHints {
     drop_ins: BTreeSet<String>,
     /// Working directories, each with the user of its unit.
     folders: Vec<(String, String)>,
+    programs: Vec<ProgramHints>,
 }
 
 pub(super) fn named_paths(text: &str) -> Vec<String> {
@@ -56,15 +54,8 @@ fn is_of_others(path: &str) -> bool {
     OF_OTHERS.split(' ').any(|folder| path.strip_prefix("/etc/").is_some_and(|rest| is_within(rest, folder)))
 }
 
-/// `/opt/shop` for `/opt/shop/bin/server`.
-fn application_of(path: &str) -> Option<String> {
-    let (parent, rest) = APPLICATIONS.iter().find_map(|parent| Some((parent, path.strip_prefix(parent)?)))?;
-    let name = rest.split_once('/')?.0;
-    (!SHARED.contains(&name)).then(|| format!("{parent}{name}"))
-}
-
 impl UnitHints {
-    async fn add_unit(&mut self, id: &str, file: &str) -> Result<()> {
+    async fn add_unit(&mut self, Unit { id, file, processes, .. }: &Unit) -> Result<()> {
         let shown = node::process::capture("systemctl", &["show", PROPERTIES, "--", id], SHOW_WAIT).await;
         let shown = shown.map_err(|error| cannot_read(id, error))?.stdout;
         let value = |name: &str| shown.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned);
@@ -79,6 +70,12 @@ impl UnitHints {
             self.names.insert(stem.to_owned());
             self.packaged.extend([file.to_owned(), format!("/lib/systemd/system/{id}")]);
         }
+        self.programs.push(ProgramHints {
+            name: id.clone(),
+            text: shown,
+            file: file.clone(),
+            processes: processes.clone(),
+        });
         Ok(())
     }
 
@@ -105,20 +102,6 @@ impl UnitHints {
             found.extend(["", ".conf", ".d"].map(|ending| format!("{folder}/{name}{ending}")));
         }
         found
-    }
-
-    /// The working directories, the programs that no package has, and the folders of their applications. A link
-    /// counts with its target.
-    fn program_roots(&self) -> BTreeSet<String> {
-        let is_local = |path: &String| APPLICATIONS.iter().chain(&["/home/"]).any(|folder| path.starts_with(folder));
-        let folders = self.folders.iter().map(|(folder, _)| folder.trim_start_matches(['!', '-']).to_owned());
-        let mut roots = BTreeSet::from_iter(folders.filter(|folder| is_plain(folder)).filter(is_local));
-        let named = self.named.iter().filter(|path| is_local(path) && Path::new(path).is_file());
-        roots.extend(named.cloned());
-        let targets = roots.iter().filter_map(|path| Path::new(path).canonicalize().ok()?.to_str().map(str::to_owned));
-        roots.extend(Vec::from_iter(targets.filter(is_local)));
-        roots.extend(Vec::from_iter(roots.iter().filter_map(|path| application_of(path))));
-        roots
     }
 
     fn paths(mut self, is_allowed: impl Fn(&str) -> bool) -> BTreeSet<String> {
@@ -203,24 +186,24 @@ pub async fn propose(programs: &Programs, is_allowed: impl Fn(&str) -> bool + Se
     Ok(Box::pin(propose_with_programs(programs, is_allowed)).await?.0)
 }
 
-/// Also returns where the release of the server is, unless packages have installed it. One of these roots can be within
-/// another, so that the program itself is compared even if its folder is too large.
+/// Also returns where the release of the server is, unless packages have installed it.
 pub async fn propose_with_programs(
     programs: &Programs,
     is_allowed: impl Fn(&str) -> bool + Send + 'static,
-) -> Result<(FileSet, BTreeSet<String>)> {
+) -> Result<(FileSet, ProgramRoots)> {
     let (mut clues, bus) = (UnitHints::default(), &mut Bus::default());
     for name in programs.units.iter().filter(|name| systemd::is_running() && !is_needed_by_node(name)) {
         let server = Box::pin(Server::read(bus, name)).await.map_err(|error| cannot_read(name, error))?;
         for unit in server.permanent_units().filter(|unit| !unit.is_missing()) {
-            Box::pin(clues.add_unit(&unit.id, &unit.file)).await?;
+            Box::pin(clues.add_unit(unit)).await?;
         }
     }
     clues.packaged.extend(programs.files.iter().cloned());
     clues.named.extend(programs.files.iter().cloned());
+    let script = |path: &String| ProgramHints { name: path.clone(), text: path.clone(), ..ProgramHints::default() };
+    clues.programs.extend(programs.files.iter().map(script));
     let find = move || {
-        // The storage of a service moves with it, and the files of another service are compared for that one.
-        let roots = clues.program_roots().into_iter().filter(|root| is_allowed(root)).take(PATHS_MAX).collect();
+        let roots = program_roots::find(&clues.programs, &is_allowed);
         (FileSet { paths: clues.paths(is_allowed), ..FileSet::default() }, roots)
     };
     Ok(off_loop(find).await)

@@ -37,11 +37,47 @@ fn release_on_the_owner_alone_is_a_problem_or_is_listed_as_not_checked() {
         wait_no_problems(cluster);
     }
     shows(cluster, 1, READY, "the files in /opt/shop that are not programs");
+    let ready = sh(cluster, 1, "clustat --ready; clustat --ready -o json; true");
+    assert!(!ready.contains("missing library"), "{ready}");
 
     sh(cluster, 1, "truncate -s 2G /opt/shop/lib/shop.jar");
     shows(cluster, 1, READY, "the programs in /opt/shop, because /opt/shop has more than");
     sh(cluster, 1, "systemctl stop ricci");
     shows(cluster, 1, READY, "the files of shop, because ricci on node1 is not responding");
+}
+
+/// The name of each application, and the lines of its unit. No command has the full path of a file in its folder.
+const INDIRECT: [(&str, &str); 5] = [
+    ("wrapped", "ExecStart=/usr/local/bin/start-wrapped"),
+    ("shell", "ExecStart=/bin/sh -c 'cd /opt/shell && exec python3 server.py'"),
+    ("variable", "Environment=PYTHONPATH=/opt/variable\nExecStart=/usr/bin/python3 -m server"),
+    ("file", "EnvironmentFile=/etc/default/file\nExecStart=/usr/bin/python3 ${BASE}/${NAME}/server.py"),
+    ("outside", "ExecStart=/bin/sh -c 'cd /outside && exec python3 server.py'"),
+];
+
+#[test]
+fn release_is_found_behind_wrappers_shells_and_variables() {
+    let mut setup = r"set -e; mkdir /opt/wrapped /opt/shell /opt/variable /opt/file /outside
+        for folder in /opt/wrapped /opt/shell /opt/variable /opt/file /outside; do
+            echo 'import time; time.sleep(86400)' >$folder/server.py
+        done
+        printf '%s\n' BASE=/opt NAME=file >/etc/default/file
+        printf '%s\n' '#!/bin/sh' 'cd /opt/${0##*-}' 'python3 server.py' >/usr/local/bin/start-wrapped
+        chmod +x /usr/local/bin/start-wrapped"
+        .to_owned();
+    for (name, lines) in INDIRECT {
+        setup += &format!("\ncat >/etc/systemd/system/{name}.service <<'END'\n[Service]\n{lines}\nEND");
+    }
+    setup += "\nsystemctl daemon-reload";
+    let trees = INDIRECT.map(|(name, _)| (name, format!("<systemd name='{name}' unit='{name}'/>")));
+    let services = Vec::from_iter(trees.iter().map(|(name, tree)| (*name, tree.as_str())));
+    let cluster = &cluster_with(ClusterOptions::web(2), &setup, &services);
+    wait_no_problems(cluster);
+    sh(cluster, 1, "sed -i s/86400/86401/ /opt/*/server.py");
+    for name in ["wrapped", "shell", "variable", "file"] {
+        shows(cluster, 1, TRY, &format!("other program files for {name} than node1: /opt/{name}/server.py"));
+    }
+    shows(cluster, 1, READY, "the programs in /outside, because");
 }
 
 #[test]

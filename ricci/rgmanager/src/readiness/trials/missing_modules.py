@@ -1,6 +1,6 @@
 """Prints the modules that a script imports at its top level and that are not installed. It imports none of them.
 
-The argument is the path of the script, or the name of a module.
+The first argument is the full path of the script, or the name of a module. The others are folders with modules.
 """
 
 import ast
@@ -10,7 +10,8 @@ import sys
 
 target: str = sys.argv[1]
 names: "list[str]" = [target]
-if os.path.isfile(target):
+sys.path[:0] = sys.argv[2:]
+if target.startswith("/") and os.path.isfile(target):
     with open(target, "rb") as script:
         body = ast.parse(script.read()).body
     names = [

@@ -43,6 +43,38 @@ fn missing_libraries(listed: &str) -> Vec<&str> {
     listed.lines().filter_map(|line| line.trim().strip_suffix(" => not found")).collect()
 }
 
+/// What a command has Python run.
+#[derive(Debug, PartialEq, Eq)]
+struct PythonProgram<'a> {
+    python: &'a str,
+    /// The path of a script, or the name of a module.
+    target: &'a str,
+    is_module: bool,
+}
+
+impl<'a> PythonProgram<'a> {
+    /// `None` for other programs, and for code on the command line.
+    fn of(command: &[&'a str]) -> Option<Self> {
+        let mut words = command.iter().copied();
+        let python = words.next().filter(|path| path.rsplit('/').next().is_some_and(|it| it.starts_with("python")))?;
+        while let Some(word) = words.next() {
+            let Some(options) = word.strip_prefix('-') else {
+                return Some(Self { python, target: word, is_module: false });
+            };
+            // These options have a value, in the same word or in the next one.
+            let Some(at) = options.find(['c', 'm', 'W', 'X']) else { continue };
+            let (option, attached) = options[at..].split_at(1);
+            let value = if attached.is_empty() { words.next()? } else { attached };
+            match option {
+                "c" => return None,
+                "m" => return Some(Self { python, target: value, is_module: true }),
+                _ => {}
+            }
+        }
+        None
+    }
+}
+
 impl Step<'_> {
     /// Whether the file exists. A missing one is a finding, unless the start may provide it.
     pub(super) async fn file(&mut self, path: &str, code: CheckCode) -> bool {
@@ -153,21 +185,51 @@ impl Step<'_> {
     }
 
     /// The modules of a Python program. Those that only its own settings locate are missing on the owner too.
-    pub(super) async fn modules(&mut self, user: Option<&[String; 2]>, command: &[&str]) {
+    pub(super) async fn modules(&mut self, launch: &Launch, user: Option<&[String; 2]>, command: &[&str]) {
         let head = run("head", &["--bytes=256", "--", command[0]]).await.map(|ended| ended.stdout).unwrap_or_default();
         let line = head.strip_prefix("#!").and_then(|rest| rest.lines().next()).unwrap_or_default();
         let words = line.split_whitespace().chain(command.iter().copied());
-        let words: Vec<&str> = words.filter(|word| !word.starts_with('-') && !word.ends_with("/env")).collect();
-        let [python, path, ..] = words[..] else { return };
-        if !python.rsplit('/').next().is_some_and(|name| name.starts_with("python")) {
+        let words: Vec<&str> = words.skip_while(|word| word.ends_with("/env") || *word == "-S").collect();
+        let Some(PythonProgram { python, target, is_module }) = PythonProgram::of(&words) else { return };
+        let folder = Path::new(launch.directory.as_ref().map_or("/", |(folder, _)| folder));
+        let resolve = |path: &str| folder.join(path).to_string_lossy().into_owned();
+        let path = &if is_module { target.to_owned() } else { resolve(target) };
+        // Full paths are checked with the other words of the command.
+        let is_relative = !is_module && !target.starts_with('/');
+        if is_relative && (launch.directory.is_none() || !self.file(path, CheckCode::Condition).await) {
             return;
         }
-        let Some(missing) = output_as(user, &[python, "-Bc", include_str!("missing_modules.py"), path]).await else {
+        let variable = launch.environment.iter().filter_map(|variable| variable.strip_prefix("PYTHONPATH="));
+        let searched = variable.flat_map(|value| value.split(':')).chain(is_module.then_some("."));
+        let searched = Vec::from_iter(searched.map(resolve));
+        let mut line = vec![python, "-Bc", include_str!("missing_modules.py"), path];
+        line.extend(searched.iter().map(String::as_str));
+        let Some(missing) = output_as(user, &line).await else {
             let why = sentence!("Python cannot read it");
             return self.skip(CheckCode::Condition, sentence!("the libraries of {path}, because {why}", path, why));
         };
         for library in missing.lines() {
             self.find(CheckCode::Condition, sentence!("{path} needs the missing library {library}", path, library));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn python_runs_a_script_or_a_module() {
+        for (command, expected) in [
+            ("/usr/bin/python3 server.py -m 5", Some(("server.py", false))),
+            ("python3 -u -W ignore -Xutf8 /opt/a.py", Some(("/opt/a.py", false))),
+            ("/opt/venv/bin/python -um shop.web", Some(("shop.web", true))),
+            ("python3 -mshop", Some(("shop", true))),
+            ("python3 -c pass", None),
+            ("/usr/bin/perl server.py", None),
+        ] {
+            let program = PythonProgram::of(&Vec::from_iter(command.split(' ')));
+            assert_eq!(program.map(|it| (it.target, it.is_module)), expected, "{command}");
         }
     }
 }

@@ -227,7 +227,7 @@ impl Step<'_> {
             return self
                 .skip(CheckCode::Input, sentence!("the files of {unit}, because its user has no account", unit));
         }
-        Box::pin(self.modules(user, &command)).await;
+        Box::pin(self.modules(launch, user, &command)).await;
         let environment = launch.environment_files.iter().map(|(path, _)| path).chain(&launch.environment);
         let all: Vec<&str> = command.into_iter().chain(environment.map(String::as_str)).collect();
         Box::pin(self.inputs(unit, user, &all)).await;
