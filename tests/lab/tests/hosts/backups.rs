@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use lab::cluster::{Cluster, ClusterOptions, built_programs};
@@ -284,6 +284,33 @@ fn backups_on_a_host_over_ssh_report_their_failure_and_are_restored_on_fresh_nod
     for host in [1, 2] {
         ensure!(numbers(&db.local(host, POSTGRESQL.list)?) == BTreeSet::from([1, 2, 3]), "node{host} has other rows");
     }
+    Ok(())
+}
+
+#[test]
+fn archiving_over_ssh_continues_after_a_power_cut_during_a_push() -> Result<()> {
+    // This push reads from a pipe, so it holds the lock on the repository host for as long as the writer waits.
+    const STUCK_PUSH: &str = "set -e; mkfifo -m 666 /tmp/00000099.history
+        systemd-run --quiet sh -c 'exec 3>/tmp/00000099.history; touch /run/pushing; sleep 600'
+        systemd-run --quiet --uid=postgres sh -c \
+            \"until pgbackrest --config=$(find /run -name pgbackrest.conf) --stanza=db \
+                archive-push /tmp/00000099.history; do sleep 1; done\"
+        timeout 60 sh -c 'until test -e /run/pushing; do sleep 0.2; done'";
+    let db = boot(2, LabOptions::with_console)?;
+    let lab = &db.cluster.lab;
+    trust_by_ssh(&db)?;
+    ccs(&db, 1, &format!("--setbackup db repository=ssh://postgres@10.77.0.201{FOLDER} test=off"))?;
+    let primary = db.healthy()?;
+    db.sh(primary, STUCK_PUSH)?;
+    lab.power_off(primary)?;
+    let cut = Instant::now();
+    lab.sh_ok(Endpoint::Luci, "! flock --nonblock /tmp/pgbackrest/db-archive.lock true")?;
+
+    client(&db, "create table if not exists numbers (n bigint); insert into numbers values (1);")?;
+    let file = db.local(3 - primary, "select pg_walfile_name(pg_switch_wal());")?;
+    let is_archived = format!("find {FOLDER}/archive -name '{}-*.zst' | grep .", file.trim());
+    db.explained(wait_for("the archive", db.limit, || lab.sh_ok(Endpoint::Luci, &is_archived).ok()))?;
+    println!("archived {:?} after the power cut", cut.elapsed());
     Ok(())
 }
 

@@ -25,6 +25,9 @@ const REPOSITORY_WAIT: Duration = Duration::from_secs(600);
 /// For a backup that is running.
 const LOCK_WAIT: Duration = Duration::from_secs(120);
 const LOCK_IS_HELD: &str = "is another pgBackRest process running?";
+/// For a push over SSH. Its process on the repository host holds the lock of the archive, and by default waits 30 minutes
+/// for a node that has lost its power. The limit applies to each block of a file, and the server repeats a failed push.
+const PUSH_TIMEOUT_S: u32 = 30;
 /// Makes it write a line for each file.
 const VERBOSE: &str = "--log-level-stderr=detail";
 const CIPHER: &str = "aes-256-cbc";
@@ -159,6 +162,9 @@ impl Pgbackrest {
         let mut content = "[global]\n".to_owned();
         for (name, value) in options {
             let _ = writeln!(content, "{name}={value}");
+        }
+        if matches!(self.backup.repository.storage, Storage::Ssh { .. }) {
+            let _ = writeln!(content, "[global:archive-push]\nprotocol-timeout={PUSH_TIMEOUT_S}");
         }
         let _ = writeln!(content, "[{}]\npg1-path={}", self.stanza, self.files.data());
         node::atomic_files::create_folder(&self.files.run, 0o755).map_err(text)?;
