@@ -64,9 +64,9 @@ async fn perform(app: &App, manager: &Manager, RebuildStep { id, action }: Rebui
             tracing::info!(who = %manager, "rebuild from an archive begun");
             save(path(app), &RebuildState { id: Some(id), is_prepared: false }).await
         }
-        RebuildAction::InstallFiles { service, node, files, contents } => {
+        RebuildAction::InstallFiles { service, node, files, contents, served } => {
             require_fresh(app, is_preparing).await?;
-            let installed = Box::pin(service_files::install(app, &service, node, files, contents)).await;
+            let installed = Box::pin(service_files::install(app, &service, node, files, (contents, served))).await;
             installed.map_err(ApiError::refused)?;
             tracing::info!(who = %manager, %service, "files of the service installed from an archive");
             Ok(())

@@ -158,8 +158,7 @@ pub(crate) fn table() -> Vec<Route> {
         route(calls::COMPARE_FILES, "The names of the files that differ from another node's.", service_files::compare),
         route(calls::FILES_STEP, "Record the files of a service, or take another node's.", service_files::step),
         route(calls::FILE_HISTORY, "The versions of the files of a service.", service_files::history),
-        route(calls::PACK_FILES, "The files of a service with their contents, for an archive.", service_files::pack)
-            .named("PackedFiles"),
+        route(calls::PACK_FILES, "The files of a service with their contents, for an archive.", service_files::pack),
         route(calls::REBUILD, "Whether this node is being rebuilt from an archive.", rebuild::show),
         route(calls::REBUILD_STEP, "Run one step of a rebuild on a fresh node.", rebuild::step)
             .up_to(calls::rebuild::PACKED_BYTES_MAX)

@@ -1,5 +1,6 @@
 //! The files of a service in the archive of a cluster: read on a member, and written on a fresh node.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,48 +8,82 @@ use axum::Json;
 use axum::extract::{Extension, Path, State};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use calls::rebuild::{PackedFile, PackedFiles, PackedKind};
+use calls::rebuild::{PackedFile, PackedFiles, PackedKind, PackedService, PackedVersion};
 use commands::terminal::clock;
 use management::wire::service_files::FileVersion;
 use model::conf::services::service_files::FileSet;
 use model::ids::{NodeName, ServiceName};
 use model::sentence;
+use model::sentence::Text;
 use node::atomic_files::off_loop;
 use rgmanager::service_files::Result;
-use rgmanager::service_files::replica::Replica;
+use rgmanager::service_files::replica::{IncomingVersion, Replica};
 use rgmanager::service_files::scan::Scanner;
+use rgmanager::service_files::served::Usage;
 use rgmanager::service_files::store::Store;
 use rgmanager::service_files::version::{Content, Digest, FileEntry, Tree, Version};
 
 use super::context::{self, Context};
+use super::served;
 use crate::app::App;
 use crate::http::caller::Manager;
 use crate::http::problem::ApiError;
 
-/// Reads the paths that cluster.conf declares, as they are on the disk. A request cannot name other paths.
+/// Reads the paths that cluster.conf declares, and the versions that have served. A request cannot name other paths.
 pub(crate) async fn pack(
     State(app): State<Arc<App>>,
     Extension(manager): Extension<Manager>,
     Path(service): Path<String>,
-) -> std::result::Result<Json<PackedFiles>, ApiError> {
+) -> std::result::Result<Json<PackedService>, ApiError> {
     let ctx = Context::new(&app, &ServiceName::parse(&service), Duration::ZERO).await.map_err(ApiError::refused)?;
     // A standby has other files while it tests them.
-    let _no_look = ctx.kept.memory.lock().await;
-    let read = |scanner: &Scanner, tree: Arc<Tree>| {
-        tree.iter().map(|(path, entry)| Ok((path.clone(), pack_file(scanner, path, entry)?))).collect()
+    let memory = ctx.kept.memory.lock().await;
+    let rejected = memory.rejected.clone();
+    let failed_reload = Box::pin(served::failed_reload(&ctx)).await.map_err(ApiError::refused)?;
+    let read = move |scanner: &Scanner, tree: Arc<Tree>| {
+        let failed_check = rejected.filter(|(failed, ..)| *failed == tree).map(|(_, why, _)| why);
+        Ok((pack_files(tree.iter(), |path, digest| scanner.read(path, digest))?, failed_check))
     };
-    let files = ctx.scanned(&ctx.files, read).await.map_err(ApiError::refused)?;
+    let (files, failed_check) = ctx.scanned(&ctx.files, read).await.map_err(ApiError::refused)?;
+    let served = ctx.replica(pack_served).await.map_err(ApiError::refused)?;
+    let refusal = failed_reload.or(failed_check).filter(|_| served.is_some()).map(Text::from);
     tracing::info!(who = %manager, service = %ctx.name, "files of the service sent to a manager, for an archive");
-    Ok(Json(files))
+    Ok(Json(PackedService { files, served: served.unwrap_or_default(), refusal }))
 }
 
-fn pack_file(scanner: &Scanner, path: &str, entry: &FileEntry) -> Result<PackedFile> {
-    let (kind, base64) = match &entry.content {
-        Content::Folder => (PackedKind::Folder, String::new()),
-        Content::File { digest, .. } => (PackedKind::File, STANDARD.encode(scanner.read(path, digest)?)),
-        Content::Link(target) => (PackedKind::Link(target.clone()), String::new()),
+/// The versions to which this node would go back. `None`: the servers have started with its present files.
+fn pack_served(replica: &mut Replica, ctx: &Context) -> Result<Option<Vec<PackedVersion>>> {
+    let options = replica.fallback_options(&ctx.files, &ctx.node_names(&BTreeSet::new()))?;
+    if options.usage == Some(Usage::Started) {
+        return Ok(None);
+    }
+    let served = replica.served();
+    let pack = |IncomingVersion { version, plan, .. }: &IncomingVersion| {
+        let entries = plan.take.iter().filter_map(|path| version.tree.get_key_value(path));
+        Ok(PackedVersion {
+            id: version.id().to_owned(),
+            has_started: served.iter().any(|it| it.id == version.id() && it.usage == Usage::Started),
+            files: pack_files(entries, |_, digest| ctx.store.content(digest))?,
+            absent: plan.take.iter().filter(|path| !version.tree.contains_key(*path)).cloned().collect(),
+        })
     };
-    Ok(PackedFile { kind, mode: entry.mode, user: entry.user.clone(), group: entry.group.clone(), base64 })
+    options.versions.iter().map(pack).collect::<Result<_>>().map(Some)
+}
+
+fn pack_files<'a>(
+    entries: impl Iterator<Item = (&'a String, &'a FileEntry)>,
+    read: impl Fn(&str, &Digest) -> Result<Vec<u8>>,
+) -> Result<PackedFiles> {
+    let mut files = PackedFiles::new();
+    for (path, FileEntry { content, mode, user, group }) in entries {
+        let (kind, base64) = match content {
+            Content::Folder => (PackedKind::Folder, String::new()),
+            Content::File { digest, .. } => (PackedKind::File, STANDARD.encode(read(path, digest)?)),
+            Content::Link(target) => (PackedKind::Link(target.clone()), String::new()),
+        };
+        files.insert(path.clone(), PackedFile { kind, mode: *mode, user: user.clone(), group: group.clone(), base64 });
+    }
+    Ok(files)
 }
 
 /// The tree and the contents of its files. `None`: one of them is not Base64.
@@ -71,13 +106,59 @@ fn unpack(files: PackedFiles) -> Option<(Tree, Vec<Vec<u8>>)> {
     Some((tree, contents))
 }
 
+/// The files of an archive as versions of this node.
+struct UnpackedVersions {
+    latest: Version,
+    served: Vec<(Version, Usage)>,
+    contents: Vec<Vec<u8>>,
+}
+
+/// `None`: they do not fit the paths.
+fn unpack_versions(
+    node: &NodeName,
+    files: &FileSet,
+    (packed, earlier): (PackedFiles, Vec<PackedVersion>),
+) -> Option<UnpackedVersions> {
+    let version = |id: String, tree: Tree| {
+        let about = FileVersion {
+            id,
+            node: node.clone(),
+            at: clock::now(),
+            changed: Vec::new(),
+            changed_count: 0,
+            was_replaced: false,
+        };
+        let version = Version {
+            about,
+            ancestors: Vec::new(),
+            files: files.clone(),
+            tree: Arc::new(tree),
+            edited_from: Default::default(),
+        };
+        version.fits(files).then_some(version)
+    };
+    let (latest, mut contents) = unpack(packed)?;
+    let mut served = Vec::new();
+    // The versions of the new cluster begin with 1, and must rank above these. Among these, the newest ranks first.
+    for (rank, PackedVersion { has_started, files, absent, .. }) in earlier.into_iter().rev().enumerate() {
+        let (differences, more) = unpack(files)?;
+        let mut tree = latest.clone();
+        tree.retain(|path, _| !absent.contains(path));
+        tree.extend(differences);
+        contents.extend(more);
+        let usage = if has_started { Usage::Started } else { Usage::Running };
+        served.push((version(format!("0-archive{}", rank + 1), tree)?, usage));
+    }
+    Some(UnpackedVersions { latest: version("0".into(), latest)?, served, contents })
+}
+
 /// Replaces the files as a whole or not at all. The caller makes sure that the cluster is not running here.
 pub(crate) async fn install(
     app: &App,
     service: &ServiceName,
     node: NodeName,
     files: FileSet,
-    packed: PackedFiles,
+    packed: (PackedFiles, Vec<PackedVersion>),
 ) -> Result<()> {
     let conf = context::conf(app).await?;
     let invalid = || sentence!("the files of {name} in the archive do not fit its paths", name = service.bare());
@@ -85,27 +166,17 @@ pub(crate) async fn install(
     if let Some(objection) = files.objection(&conf, service) {
         return Err(objection);
     }
-    let (tree, contents) = off_loop(move || unpack(packed)).await.ok_or_else(invalid)?;
-    let at = clock::now();
-    let about = FileVersion {
-        id: "0".into(),
-        node: node.clone(),
-        at,
-        changed: Vec::new(),
-        changed_count: 0,
-        was_replaced: false,
-    };
-    let version =
-        Version { about, ancestors: Vec::new(), files, tree: Arc::new(tree), edited_from: Default::default() };
-    if !version.fits(&version.files) {
-        return Err(invalid());
-    }
+    let name = node.clone();
+    let unpacked = off_loop(move || unpack_versions(&name, &files, packed)).await;
+    let UnpackedVersions { latest, served, contents } = unpacked.ok_or_else(invalid)?;
     let store = Store::new(&app.options.cluster_state_dir, &app.options.socket, instance);
     Box::pin(store.undo()).await?;
     let own = store.clone();
     let installed = off_loop(move || {
         own.add(&contents)?;
-        Replica::open(own, node)?.install(Arc::new(version), at)
+        let mut replica = Replica::open(own, node)?;
+        let change = replica.install(Arc::new(latest), clock::now())?;
+        served.iter().try_for_each(|(version, usage)| replica.keep_served(version, *usage)).map(|()| change)
     });
     let installed = installed.await;
     context::drop_cache(instance);

@@ -4,14 +4,36 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::conf::services::service_files::FileSet;
 use model::ids::{NodeName, ServiceName};
+use model::sentence::Text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The most that the files of one service take as JSON, with their paths and owners.
-pub const PACKED_BYTES_MAX: usize = 48 << 20;
+/// The most that the files of one service take as JSON, with their paths, owners and served versions.
+pub const PACKED_BYTES_MAX: usize = 128 << 20;
 
 /// The files that follow a service, by their full paths.
 pub type PackedFiles = BTreeMap<String, PackedFile>;
+
+/// The files of a service on one node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PackedService {
+    /// As they are on the disk.
+    pub files: PackedFiles,
+    /// Newest first. Empty if the servers have started with `files`.
+    pub served: Vec<PackedVersion>,
+    /// Why the servers may not start with `files`.
+    pub refusal: Option<Text>,
+}
+
+/// An earlier version with which the servers have run, as its differences from the files on the disk.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PackedVersion {
+    pub id: String,
+    /// The servers have started with it, and not only reloaded it.
+    pub has_started: bool,
+    pub files: PackedFiles,
+    pub absent: BTreeSet<String>,
+}
 
 /// A file, folder or link with its contents.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -67,12 +89,15 @@ pub struct RebuildStep {
 pub enum RebuildAction {
     /// Refused on a node that has a cluster.conf, unless this rebuild has written it.
     Begin,
-    /// Makes the paths of a service equal to `contents`. The node keeps its former files as a version.
+    /// Makes the paths of a service equal to `contents`. The node keeps its former files as a version, and
+    /// the `served` versions for a failed start.
     InstallFiles {
         service: ServiceName,
         node: NodeName,
         files: FileSet,
         contents: PackedFiles,
+        #[serde(default)]
+        served: Vec<PackedVersion>,
     },
     /// Ends the preparation. The cluster will not start the `disabled` services, which are named by their instance.
     Prepare {

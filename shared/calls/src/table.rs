@@ -37,7 +37,7 @@ use model::survival::{Survival, SurvivalQuery};
 use crate::Call;
 use crate::Verb::{Delete, Get, Post, Put};
 use crate::claims::{Lease, LeaseRequest};
-use crate::rebuild::{PACKED_BYTES_MAX, PackedFiles, RebuildState, RebuildStep};
+use crate::rebuild::{PACKED_BYTES_MAX, PackedService, RebuildState, RebuildStep};
 use crate::receipts::{ReceiptRequest, ReceiptResponse};
 use crate::tasks::TaskCopy;
 
@@ -86,7 +86,7 @@ pub const FILES_STEP: Call<FilesStep, StorageStepResult> =
     Call::new(Post, "/v1/files/step").server_timeout_s(600).tolerate_stalls().ability("copy the files of services");
 pub const FILE_HISTORY: Call<(), FileHistory> =
     Call::new(Get, "/v1/services/{service}/files").ability("copy the files of services");
-pub const PACK_FILES: Call<(), PackedFiles> = Call::new(Get, "/v1/services/{service}/files/contents")
+pub const PACK_FILES: Call<(), PackedService> = Call::new(Get, "/v1/services/{service}/files/contents")
     .server_timeout_s(180)
     .answers_up_to(PACKED_BYTES_MAX)
     .ability("back up or rebuild a cluster");

@@ -3,7 +3,7 @@
 use commands::ccs::rebuild::archive::{ClusterArchive, MANIFEST, Members};
 use serde_json::json;
 
-const MEMBERS: [&str; 7] = [
+const MEMBERS: [&str; 8] = [
     "cluster.conf",
     "authkey",
     "fence_xvm.key",
@@ -11,6 +11,7 @@ const MEMBERS: [&str; 7] = [
     "secrets/bmc",
     "files/etc/web/a",
     "nodes/n2/etc/web/a",
+    "served/3-a/etc/web/a",
 ];
 
 pub(crate) fn samples() -> Vec<String> {
@@ -24,6 +25,8 @@ pub(crate) fn check(text: &str) {
     members.insert(MANIFEST.to_owned(), text.into());
     let Ok(archive) = ClusterArchive::from_members(&members) else { return };
     for files in archive.files.values() {
+        let served = files.served_on(&"n1".into());
+        assert!(served.iter().flat_map(|it| it.files.keys()).all(|path| files.declared.covers(path)), "{text:?}");
         assert!(files.of_node(&"n2".into()).keys().all(|path| files.declared.covers(path)), "{text:?}");
     }
     let Ok(bytes) = archive.to_bytes() else { return };
@@ -38,6 +41,7 @@ pub(crate) fn large(parts: usize) -> String {
         "declared": { "paths": ["/etc/web"], "except": ["*.local"] },
         "common": serde_json::Map::from_iter(links.chain(own)),
         "variants": { "n2": { "files": { "/etc/web/a": entry(json!("file")) }, "absent": ["/etc/web/0"] } },
+        "served": [{ "id": "3-a", "has_started": true, "files": { "/etc/web/a": entry(json!("file")) }, "absent": [] }],
     });
     let manifest = json!({
         "format": 1, "cluster": "prod", "created": 1_800_000_000_000_u64, "has_fence_key": true, "has_witness": true,

@@ -109,6 +109,12 @@ fn advice_without_data(name: &str, database: &DatabaseStatus) -> Sentence {
             nodes = super::problem::list(&other),
             name
         )
+    } else if offline.is_empty() && database.term == 0 && database.kind == DatabaseKind::Postgresql {
+        // It has data by cluster.conf, but has never run in this cluster.
+        sentence!(
+            "If a rebuild of the cluster has not finished, repeat ccs --rebuildcluster. Otherwise check that the disks \
+                with the data are mounted"
+        )
     } else if offline.is_empty() {
         sentence!("Check that the disks with the data are mounted")
     } else {

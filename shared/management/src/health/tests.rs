@@ -540,10 +540,12 @@ fn method_that_has_just_fenced_its_node_is_not_untested_before_the_node_returns(
 
 #[test]
 fn advice_for_lost_data_names_the_commands_that_fit() {
-    for (kind, role, start, can_restore) in [
-        ("postgresql", "empty", "Check that the disks", true),
-        ("postgresql", "offline", "Bring node2 back.", true),
-        ("mariadb", "waiting", "There is other data on node2.", false),
+    for (kind, role, term, start, can_restore) in [
+        ("postgresql", "empty", 3, "Check that the disks", true),
+        ("postgresql", "empty", 0, "If a rebuild of the cluster has not finished, repeat ccs --rebuildcluster", true),
+        ("redis", "empty", 0, "Check that the disks", false),
+        ("postgresql", "offline", 0, "Bring node2 back.", true),
+        ("mariadb", "waiting", 0, "There is other data on node2.", false),
     ] {
         let why = json!({ "cause": "missing-copies", "nodes": ["node2"], "has_no_data": true });
         let copies = [model::status::CopyStatus {
@@ -551,7 +553,7 @@ fn advice_for_lost_data_names_the_commands_that_fit() {
             role: serde_json::from_value(role.into()).unwrap(),
             ..Default::default()
         }];
-        let database = json!({ "name": "db", "kind": kind, "mode": "sync", "term": 0, "copies": copies,
+        let database = json!({ "name": "db", "kind": kind, "mode": "sync", "term": term, "copies": copies,
                                "protection": "no-primary", "waits_for": why, "can_accept_loss": false,
                                "can_start_empty": true });
         let waits = json!({ "state": "stopped", "owner": null, "waits_for": { "code": "database", "why": why },

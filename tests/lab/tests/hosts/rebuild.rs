@@ -19,6 +19,7 @@ const ARCHIVE: &str = "/srv/backup/prod.tar.gz";
 const REPOSITORY: &str = "/srv/backup/db";
 const REBUILD: &str = "ccs -p westos --rebuildcluster /srv/backup/prod.tar.gz";
 const REBUILD_LIMIT: Duration = Duration::from_secs(600);
+const OTHER_PASSWORD: &str = "db_app had another password in the restored data";
 /// What must be equal on a node before and after.
 const FILES: &str = "cd /; find etc/nginx var/www/html etc/cluster/secrets etc/corosync/authkey \
     \\( -type f -exec sha256sum {} \\; -o -true \\) -printf '%p %y %m %u:%g %l\\n' | sort";
@@ -145,7 +146,7 @@ impl Story {
 #[test]
 fn two_commands_bring_back_the_page_and_every_archived_row() {
     let folder = tempfile::tempdir().unwrap();
-    let story = Story::create(FreshHosts::boot(2, LabOptions::hosts(5).share(folder.path(), FOLDER)));
+    let mut story = Story::create(FreshHosts::boot(2, LabOptions::hosts(5).share(folder.path(), FOLDER)));
     let hosts = &story.hosts;
     story.archive_rows(100);
     let backup = format!("ccs --backupcluster {ARCHIVE}");
@@ -159,10 +160,16 @@ fn two_commands_bring_back_the_page_and_every_archived_row() {
 
     story.lose_all_nodes();
     assert_eq!(story.system_identifier(), former, "hosts from one image have the same identifier");
-    run(hosts, REBUILD, 0, &["The cluster prod is running on node1,node2", "- db: started", "- old: disabled"]);
+    let said =
+        run(hosts, REBUILD, 0, &["The cluster prod is running on node1,node2", "- db: started", "- old: disabled"]);
+    assert!(!said.contains(OTHER_PASSWORD), "{said}");
     story.expect_everything_back(&files, 200);
     run(hosts, REBUILD, 1, &["the cluster prod is running on node1"]);
+    let alter = "cd /; runuser -u postgres -- psql -c \"alter role db_app password 'newer'\"";
+    assert!([1, 2].into_iter().any(|host| hosts.run(host, alter).0));
+    let archived = std::mem::replace(&mut story.password, "newer".into());
     story.archive_rows(300);
+    story.password = archived;
 
     // The same archive again, with another identifier, without the repository at first, and killed before and
     // after the restored data has replaced the empty one.
@@ -175,6 +182,8 @@ fn two_commands_bring_back_the_page_and_every_archived_row() {
     run(hosts, REBUILD, 1, &["- web: started", "db is not restored", "repeat this command"]);
     assert_eq!(page(hosts, "/hello").as_deref(), Some("hello"));
     assert!(!hosts.run(OUTSIDER, &story.query("select 1")).0, "an empty database serves");
+    println!("{}", hosts.run(1, "clustat --problems; clustat --why db").1);
+    hosts.shows(1, "clustat --problems", "repeat ccs --rebuildcluster");
     hosts.sh(OUTSIDER, &format!("mv -T {REPOSITORY}.away {REPOSITORY}"));
     for moment in [format!("[ -e {DATA}.restored ]"), "grep -q 'saved on all members' /root/said".to_owned()] {
         hosts.sh(
@@ -182,6 +191,8 @@ fn two_commands_bring_back_the_page_and_every_archived_row() {
             &format!("{REBUILD} > /root/said 2>&1 & until {moment} || ! kill -0 $!; do sleep 0.1; done; kill -9 $!"),
         );
     }
+    let said = hosts.sh(1, "cat /root/said");
+    assert!(said.contains(OTHER_PASSWORD), "{said}");
     run(hosts, REBUILD, 0, &["Continuing the restore of db", "- db: started"]);
     story.expect_everything_back(&files, 300);
 
@@ -223,7 +234,7 @@ fn rebuild_refuses_bad_archives_and_nodes_that_are_not_fresh() {
         hosts,
         &format!("{rebuild} --dry-run"),
         0,
-        &["- replace the files of web on node1,node2", "Nothing was changed"],
+        &["- install the files of web on node1,node2", "Nothing was changed"],
     );
     hosts.sh(1, "test ! -e /etc/cluster/cluster.conf && grep newer /var/www/html/shop.html");
     hosts.sh(1, "sed -i 's|</rm>|<service name=\"added\"/>&|' /root/cluster.conf");

@@ -1,13 +1,13 @@
 //! `ccs --backupcluster`: collects the archive from the members of a quorate cluster, and writes it as a whole.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use calls::rebuild::{PackedFiles, PackedKind};
+use calls::rebuild::{PackedFiles, PackedKind, PackedService};
 use calls::{Call, RicciError};
 use management::wire::api::{ProblemCode, Secret};
-use management::wire::service_files::CompareFiles;
+use management::wire::service_files::{CompareFiles, file_list};
 use model::conf::load_view;
 use model::conf::types::{Conf, Service};
 use model::ids::NodeName;
@@ -125,7 +125,12 @@ impl Members<'_> {
         let allowed = conf.nodes.iter().filter(|node| is_allowed(conf, service, node.id)).map(|node| &node.name);
         let allowed = Vec::from_iter(allowed);
         let source = self.source(service, &allowed).await?;
-        let common = self.cluster.call(source, calls::PACK_FILES.of(service.name.as_str()), &()).await?;
+        let PackedService { files: common, served, refusal } =
+            self.cluster.call(source, calls::PACK_FILES.of(service.name.as_str()), &()).await?;
+        if let Some(why) = refusal {
+            let lack = if served.is_empty() { ", and no earlier version has served" } else { "" };
+            warn(format!("{name} may not start with the files that {source} has now{lack}: {why}"));
+        }
         let mut variants = BTreeMap::new();
         for node in allowed.into_iter().filter(|node| *node != source) {
             match self.variant(service, [source, node], &common).await {
@@ -138,7 +143,7 @@ impl Members<'_> {
                 )),
             }
         }
-        Ok(ArchivedFiles { declared: service.files.clone(), common, variants })
+        Ok(ArchivedFiles { declared: service.files.clone(), common, variants, served })
     }
 
     /// The owner, or else the member with the highest version of the files.
@@ -165,7 +170,7 @@ impl Members<'_> {
         [source, node]: [&NodeName; 2],
         common: &PackedFiles,
     ) -> procedures::Result<NodeVariant> {
-        let mut files = self.cluster.call(node, calls::PACK_FILES.of(service.name.as_str()), &()).await?;
+        let mut files = self.cluster.call(node, calls::PACK_FILES.of(service.name.as_str()), &()).await?.files;
         if files == *common {
             return Ok(NodeVariant::default());
         }
@@ -224,6 +229,12 @@ fn contents(archive: &ClusterArchive, conf: &Conf) -> Vec<String> {
     for (service, files) in &archive.files {
         let count = files.common.values().filter(|file| file.kind != PackedKind::Folder).count();
         lines.push(format!("{} of {}", counted(count, "file"), service.bare()));
+        for version in &files.served {
+            let paths = BTreeSet::from_iter(version.files.keys().chain(&version.absent).cloned());
+            let id = &version.id;
+            let paths = file_list(&Vec::from_iter(paths));
+            lines.push(format!("version {id} of those files, in case a start fails with the changes to {paths}"));
+        }
     }
     lines
 }

@@ -1,14 +1,15 @@
 //! `ccs --backupcluster` writes the `archive` of a cluster (`backup`), and `ccs --rebuildcluster` creates the cluster
 //! from it on fresh nodes. Both list the data that the archive cannot bring back (`exclusions`).
 //!
-//! A rebuild has a `review`, the `preparation` of each node, the start, and the restore of the `databases`. The last
-//! two are procedures. The preparation is none, because a task is saved and copied, and must not contain secrets. As
-//! with `--setup`, the same command continues after an interruption.
+//! A rebuild has a `review`, the `preparation` of each node, the start, the restore of the `databases`, and an
+//! `outcome`. The start and the restore are procedures. The preparation is none, because a task is saved and copied, and
+//! must not contain secrets. As with `--setup`, the same command continues after an interruption.
 
 pub mod archive;
 pub(super) mod backup;
 mod databases;
 mod exclusions;
+mod outcome;
 mod preparation;
 mod review;
 mod source;
@@ -16,12 +17,9 @@ mod source;
 use std::time::{Duration, Instant};
 
 use calls::rebuild::RebuildAction;
-use management::health::Severity;
 use management::setup::databases::backups::state_text;
 use model::ids::NodeName;
-use model::rhel6_text::ServiceState;
-use model::sentence::Text;
-use model::status::{ClusterStatus, ServiceStatus};
+use model::status::ClusterStatus;
 use procedures::clusters::join::CreateCluster;
 use procedures::{Cluster as _, View};
 
@@ -56,11 +54,14 @@ pub(super) fn run(options: &Options) -> Result<String, CcsError> {
         return Ok(format!("{exclusions}The repositories were not checked. Nothing was changed.\n"));
     }
     let unrestored = carry_out(options, &source, &review).map_err(|fault| with_repetition(&fault.text))?;
-    print(&summary(&source, &review.nodes)?);
+    let failing = outcome::report(&source, &review.nodes)?;
     if !unrestored.is_empty() {
-        return Err(with_repetition(&unrestored.join("\n")));
+        return Err(with_repetition(&[failing, unrestored].concat().join("\n")));
     }
     review.targets.iter().try_for_each(|target| source.step(&target.remote, RebuildAction::End))?;
+    if !failing.is_empty() {
+        return Err(CcsError::new(format!("the cluster is rebuilt, but {}", failing.join("\n"))));
+    }
     Ok(String::new())
 }
 
@@ -93,48 +94,20 @@ fn carry_out(options: &Options, source: &RebuildSource, review: &Review) -> Resu
     databases::restore_all(options, source, review)
 }
 
-/// The first view whose status passes the test, or the last one after the time limit.
 fn wait_for(nodes: &Nodes, test: impl Fn(&ClusterStatus) -> bool) -> Result<View, CcsError> {
+    wait_within(nodes, STATUS_WAIT, test)
+}
+
+/// The first view whose status passes the test, or the last one after the time limit.
+fn wait_within(nodes: &Nodes, limit: Duration, test: impl Fn(&ClusterStatus) -> bool) -> Result<View, CcsError> {
     let begun = Instant::now();
     block_on(async {
         loop {
             let view = nodes.view().await;
-            if view.live().is_some_and(&test) || begun.elapsed() >= STATUS_WAIT {
+            if view.live().is_some_and(&test) || begun.elapsed() >= limit {
                 return Ok(view);
             }
-            nodes.wait(STATUS_WAIT, Some(view.revision)).await;
+            nodes.wait(limit, Some(view.revision)).await;
         }
     })
-}
-
-/// The services of a new cluster are stopped for a moment before they start.
-fn has_settled(service: &ServiceStatus) -> bool {
-    let lacks_data = service.database.as_ref().is_some_and(|database| database.has_no_data());
-    matches!(service.state, ServiceState::Started | ServiceState::Disabled | ServiceState::Failed)
-        || service.failure.is_some()
-        || lacks_data
-}
-
-/// The state of each service, the present failures, and the data that is not back.
-fn summary(source: &RebuildSource, nodes: &Nodes) -> Result<String, CcsError> {
-    let view = wait_for(nodes, |status| status.services.iter().all(has_settled))?;
-    let status = view.live().ok_or_else(|| {
-        CcsError::new("no cluster member responded; find the cause on a node with: clustat --diagnose")
-    })?;
-    let members = wording::list(status.nodes.iter().map(|node| &node.name).filter(|name| view.is_member(name)));
-    let services = status.services.iter().map(|service| {
-        let owners = service.running_on();
-        let place = if owners.is_empty() { String::new() } else { format!(" on {}", wording::list(owners)) };
-        Text::from(format!("{}: {}{place}", service.name.bare(), service.state.name()))
-    });
-    let services = wording::bullets("services", &Vec::from_iter(services));
-    for problem in view.problems.iter().filter(|problem| problem.severity == Severity::Error) {
-        warn(&problem.summary);
-    }
-    let exclusions = exclusions::render(&source.conf, &source.archive);
-    let fencing = if source.conf.has_fence_methods() { "test the fencing with --runfencetest, and " } else { "" };
-    Ok(format!(
-        "The cluster {} is running on {members}.\n{services}{exclusions}Next, {fencing}run: clustat --problems\n",
-        status.cluster
-    ))
 }

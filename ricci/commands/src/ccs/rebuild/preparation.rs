@@ -1,6 +1,7 @@
 //! Gives a fresh node everything from the archive, before the cluster starts there. Can be repeated.
 
 use calls::rebuild::RebuildAction;
+use management::wire::api::CheckConf;
 use management::wire::servers::{InspectServer, Server, ServerStep, Setup, Step};
 use model::agents::servers::ConfiguredServer;
 use model::conf::agent_validation;
@@ -25,9 +26,7 @@ pub(super) fn prepare(source: &RebuildSource, target: &TargetNode) -> Result<(),
     for (name, secret) in &archive.secrets {
         remote.fetch(calls::PUT_SECRET.of(name), secret)?;
     }
-    let mut findings = put_offline(remote, &source.text)?;
-    findings.retain(agent_validation::is_of_agent);
-    complain_of(&format!("{node}: cluster.conf"), &findings);
+    put_offline(remote, &source.text)?;
     print(&format!("{node}: configuration, keys and secrets installed\n"));
     for (service, files) in archive.files.iter().filter(|(service, _)| target.services.contains(service)) {
         let action = RebuildAction::InstallFiles {
@@ -35,10 +34,17 @@ pub(super) fn prepare(source: &RebuildSource, target: &TargetNode) -> Result<(),
             node: node.clone(),
             files: files.declared.clone(),
             contents: files.of_node(node),
+            served: files.served_on(node),
         };
         source.step(remote, action)?;
         print(&format!("{node}: files of {} installed\n", service.bare()));
     }
+    // Only now does the node have the units and settings from the archive.
+    let mut findings =
+        remote.fetch(calls::CHECK_CONF, &CheckConf { text: source.text.clone(), agents: true })?.findings;
+    findings.retain(agent_validation::is_of_agent);
+    agent_validation::overrule(&mut findings);
+    complain_of(&format!("{node}: cluster.conf"), &findings);
     target.servers(source).into_iter().try_for_each(|server| take_from_systemd(target, server))?;
     source.step(remote, RebuildAction::Prepare { disabled: source.disabled_instances() })
 }

@@ -117,9 +117,9 @@ impl Review {
         for service in source.archive.files.keys() {
             let nodes = self.names(|target| !target.is_prepared && target.services.contains(service));
             let name = service.bare();
-            lines.extend(
-                nodes.map(|nodes| format!("replace the files of {name} on {nodes}, and keep the present ones")),
-            );
+            lines.extend(nodes.map(|nodes| {
+                format!("install the files of {name} on {nodes}; files that they replace are saved as a version")
+            }));
         }
         for ConfiguredServer { unit, services, .. } in servers::all_of(&source.conf) {
             let nodes = self.names(|it| !it.is_prepared && services.iter().any(|own| it.services.contains(own)));

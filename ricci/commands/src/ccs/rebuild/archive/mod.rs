@@ -8,7 +8,7 @@ use std::io::{self, Read};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use calls::rebuild::{PackedFiles, PackedKind};
+use calls::rebuild::{PackedFiles, PackedKind, PackedVersion};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
@@ -54,6 +54,9 @@ pub struct ArchivedFiles {
     pub declared: FileSet,
     pub common: PackedFiles,
     pub variants: BTreeMap<NodeName, NodeVariant>,
+    /// The way back, if the servers have not started with `common`. Newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub served: Vec<PackedVersion>,
 }
 
 /// The files that differ on one node because they name it, or are marked as node-specific.
@@ -113,13 +116,27 @@ impl ArchivedFiles {
         files
     }
 
+    /// The served versions for a node. They leave its own variants alone.
+    pub fn served_on(&self, node: &NodeName) -> Vec<PackedVersion> {
+        let mut served = self.served.clone();
+        if let Some(variant) = self.variants.get(node) {
+            let is_common = |path: &String| !variant.files.contains_key(path) && !variant.absent.contains(path);
+            for version in &mut served {
+                version.files.retain(|path, _| is_common(path));
+                version.absent.retain(is_common);
+            }
+        }
+        served
+    }
+
     /// Calls `visit` with the name of the member and the contents of each regular file.
     fn visit_contents(
         &mut self,
         mut visit: impl FnMut(String, &mut String) -> Result<(), ArchiveError>,
     ) -> Result<(), ArchiveError> {
         let variants = self.variants.iter_mut().map(|(node, variant)| (format!("nodes/{node}"), &mut variant.files));
-        for (folder, files) in variants.chain([("files".to_owned(), &mut self.common)]) {
+        let served = self.served.iter_mut().map(|version| (format!("served/{}", version.id), &mut version.files));
+        for (folder, files) in variants.chain(served).chain([("files".to_owned(), &mut self.common)]) {
             for (path, file) in files {
                 if !is_plain(path) || !is_plain(&format!("/{folder}")) || !self.declared.covers(path) {
                     return Err(damaged(format!("{path} is outside of the paths of its service")));

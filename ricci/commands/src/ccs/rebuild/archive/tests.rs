@@ -20,8 +20,11 @@ pub(in crate::ccs::rebuild) fn sample(conf: &str) -> ClusterArchive {
         files: PackedFiles::from([("/etc/web/name".into(), entry(PackedKind::File, b"n2"))]),
         absent: BTreeSet::from(["/etc/web/empty".into()]),
     };
+    let earlier = ["/etc/web/name", "/etc/web/old"].map(|path| (path.into(), entry(PackedKind::File, b"earlier")));
+    let absent = BTreeSet::from(["/etc/web/link".into()]);
+    let served = vec![PackedVersion { id: "3-1c0ffee5".into(), has_started: true, files: earlier.into(), absent }];
     let variants = BTreeMap::from([("n2".into(), variant)]);
-    let files = ArchivedFiles { declared: FileSet::read("/etc/web", ""), common, variants };
+    let files = ArchivedFiles { declared: FileSet::read("/etc/web", ""), common, variants, served };
     ClusterArchive {
         cluster: "prod".into(),
         created: Time(1_800_000_000_000),
@@ -48,6 +51,8 @@ fn archive_reads_back_unchanged_and_each_node_gets_its_variant() {
     let own = files.of_node(&"n2".into());
     assert_eq!(own["/etc/web/name"].base64, STANDARD.encode("n2"));
     assert!(!own.contains_key("/etc/web/empty") && own.contains_key("/etc/web/link"));
+    assert_eq!(files.served_on(&"n1".into()), files.served);
+    assert_eq!(Vec::from_iter(files.served_on(&"n2".into())[0].files.keys()), ["/etc/web/old"]);
 }
 
 #[test]

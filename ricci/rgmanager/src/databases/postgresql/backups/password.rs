@@ -1,10 +1,15 @@
 //! The password of the user of the database, which a restore must keep. `ALTER ROLE` changes it without cluster.conf, and
 //! the server may be down at the restore, so every copy notes its hash beside the data.
 
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use aws_lc_rs::{digest, hmac, pbkdf2};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use model::conf::services::databases::Database;
+use node::atomic_files::off_loop;
 use node::databases::beside;
 use postgres_protocol::escape::escape_literal;
 
@@ -13,6 +18,8 @@ use crate::databases::postgresql::{ANSWER_WAIT, Postgresql, open};
 
 /// A stop does not wait longer.
 const NOTE_WAIT: Duration = Duration::from_secs(2);
+/// The default is 4,096.
+const ITERATIONS_MAX: u32 = 1_000_000;
 
 /// Its result is a literal for `ALTER ROLE`.
 fn query(database: &Database) -> Option<String> {
@@ -40,6 +47,32 @@ pub(in crate::databases::postgresql) fn note_release(database: &Database) {
 /// Whether this node has released a database with the same name and secret.
 pub(in crate::databases::postgresql) fn was_released(database: &Database) -> bool {
     std::fs::read_to_string(release_note(database)).is_ok_and(|it| it == heading(database))
+}
+
+/// Whether a value of `rolpassword` was made from this password. Blocks.
+fn is_hash_of(hash: &str, user: &str, password: &str) -> bool {
+    let scram = || {
+        let (settings, keys) = hash.strip_prefix("SCRAM-SHA-256$")?.split_once('$')?;
+        let (iterations, salt) = settings.split_once(':')?;
+        let iterations = iterations.parse().ok().filter(|count: &NonZeroU32| count.get() <= ITERATIONS_MAX)?;
+        let mut salted = [0; digest::SHA256_OUTPUT_LEN];
+        let salt = STANDARD.decode(salt).ok()?;
+        pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, iterations, &salt, password.as_bytes(), &mut salted);
+        let server_key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &salted), b"Server Key");
+        Some(keys.split_once(':')?.1 == STANDARD.encode(server_key))
+    };
+    scram().unwrap_or_else(|| hash == postgres_protocol::password::md5(password.as_bytes(), user))
+}
+
+/// For a restore on nodes that have never seen the password: the one of cluster.conf has replaced this `hash`, which may
+/// be newer.
+pub(super) async fn replacement_warning(database: &Database, hash: String, recorded: String) -> Option<String> {
+    let user = database.attribute("user")?.to_owned();
+    let warning = format!(
+        "{user} had another password in the restored data, and now has the one of cluster.conf. If your clients use \
+         the other one, set it again on the primary with \\password in psql, and enter it with ccs --setpassword"
+    );
+    off_loop(move || !is_hash_of(&hash, &user, &recorded)).await.then_some(warning)
 }
 
 impl Files {
@@ -72,6 +105,23 @@ impl Postgresql {
             && let Ok([row]) = self.query_within(files, &query, NOTE_WAIT).await.as_deref()
         {
             files.note_password(database, row.text(0));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use postgres_protocol::password::{md5, scram_sha_256};
+
+    use super::*;
+
+    #[test]
+    fn hash_fits_only_its_own_password() {
+        for hash in [scram_sha_256(b"archived"), md5(b"archived", "db_app")] {
+            assert!(is_hash_of(&hash, "db_app", "archived") && !is_hash_of(&hash, "db_app", "newer"), "{hash}");
+        }
+        for hash in ["", "SCRAM-SHA-256$0:YQ==$a:b", "SCRAM-SHA-256$4000000000:YQ==$a:b"] {
+            assert!(!is_hash_of(hash, "db_app", "archived"), "{hash}");
         }
     }
 }

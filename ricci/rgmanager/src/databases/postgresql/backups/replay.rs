@@ -14,6 +14,7 @@ use node::databases::entries;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use super::catalog::{Archive, TimelinePath};
+use super::password;
 use super::recovery::Recovery;
 use super::scratch::ScratchPurpose;
 use super::verification::READ_WAIT;
@@ -263,11 +264,13 @@ impl Recovery<'_> {
             (None, Some(recorded)) => Some(verifier(recorded).await),
             (present, _) => present,
         };
+        let mut replaced_hash = None;
         let query = async {
             let mut session = Session::open(&socket, false).await?;
             if let Some((user, password)) = self.database.attribute("user").zip(password) {
-                let exists = format!("select from pg_roles where rolname = {}", escape_literal(user));
-                if !session.query(&exists).await?.is_empty() {
+                let stored = format!("select rolpassword from pg_authid where rolname = {}", escape_literal(user));
+                if let Some(row) = session.query(&stored).await?.pop() {
+                    replaced_hash = Some(row.text(0).to_owned());
                     let user = escape_identifier(user);
                     session.query(&format!("alter role {user} password {password}")).await?;
                 }
@@ -278,13 +281,16 @@ impl Recovery<'_> {
         let (rows, detached) =
             tokio::time::timeout(QUERY_WAIT, query).await.map_err(|_| "the restored server does not respond")??;
         let (facts, dropped) = rows.split_first().ok_or("the server returned no row")?;
-        let warnings = match self.purpose {
+        let mut warnings = match self.purpose {
             ScratchPurpose::Test | ScratchPurpose::WeeklyTest => self.read_databases(files).await?,
             _ => detached
                 .iter()
                 .map(|row| format!("the subscription {} is disabled in the clone", row.text(0)))
                 .collect(),
         };
+        if let Some((hash, recorded)) = replaced_hash.zip(self.password.clone()).filter(|_| present.is_none()) {
+            warnings.extend(password::replacement_warning(self.database, hash, recorded).await);
+        }
         let (program, wait) = (files.program("pg_ctl"), format!("--timeout={}", WRITE_WAIT.as_secs()));
         files.account.run(&[&program, "stop", "--mode=fast", &wait, "-D", &files.data()], "", WRITE_WAIT).await?;
         let half_dropped = dropped.iter().map(|row| row.text(0).to_owned()).collect();
