@@ -125,22 +125,42 @@ pub(super) async fn settle(ctx: &Context, memory: &mut ScanHistory) -> Result<()
 /// Lasts until each reverted file is edited again, or an administrator chooses a version.
 pub(super) fn problem(replica: &mut Replica, ctx: &Context) -> Result<Option<ScanResponse>> {
     let Some(fallback) = replica.fallback() else { return Ok(None) };
-    let reverted = fallback.reverted(&*replica.scan(&ctx.files)?);
+    let disk = replica.scan(&ctx.files)?;
+    let reverted = fallback.reverted(&disk);
     if reverted.is_empty() {
         return replica.forget_fallback().map(|()| None);
+    }
+    let keep = sync_command(&ctx.name, ctx.owner().unwrap_or(&ctx.me));
+    let folder = replica.set_aside_folder(&fallback.replaced).to_string_lossy().into_owned();
+    // The remaining changes may be harmless, and the replaced version would undo the correction.
+    if replica.is_edited_since(&fallback, &disk)? {
+        let cause = sentence!(
+            "After a failed start on {node}, {name} went back to version {id} of its files, and still lacks your \
+                changes to {files}",
+            node = ctx.me,
+            name = ctx.name.bare(),
+            id = fallback.used,
+            files = file_list(&reverted)
+        );
+        let remedy = sentence!(
+            "Your changes are kept in {folder} on {node}. Make them again on the owner. To do without them, run: {keep}",
+            folder,
+            node = ctx.me,
+            keep
+        );
+        return Ok(Some(ScanResponse::Problem { cause, remedy }));
     }
     let cause = sentence!(
         "{name} did not start on {node} with the changes to {files}, so the cluster went back to version {id} of its files",
         name = ctx.name.bare(),
         node = ctx.me,
-        files = file_list(&reverted),
+        files = file_list(&fallback.paths()),
         id = fallback.used
     );
-    let keep = sync_command(&ctx.name, ctx.owner().unwrap_or(&ctx.me));
     let remedy = sentence!(
         "Your changes are kept in {folder} on {node}. Correct them, and make them again on the owner. To put them \
             back as they were, run: {restore}. To do without them, run: {keep}",
-        folder = replica.set_aside_folder(&fallback.replaced).to_string_lossy(),
+        folder,
         node = ctx.me,
         restore = format!("{} version={}", sync_command(&ctx.name, &ctx.me), fallback.replaced),
         keep

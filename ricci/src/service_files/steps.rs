@@ -31,6 +31,9 @@ type JsonResult<T> = std::result::Result<Json<T>, ApiError>;
 
 /// A configuration that all members have saved is in force within this time.
 const ACTIVATION_WAIT: Duration = Duration::from_secs(20);
+/// How long a step waits for a pause between the starts of a service that keeps failing.
+const START_WAIT: Duration = Duration::from_secs(120);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 fn answer<T>(result: Result<T>) -> JsonResult<T> {
     result.map(Json).map_err(ApiError::refused)
@@ -116,12 +119,32 @@ pub(crate) async fn step(
     State(app): State<Arc<App>>,
     JsonBody(step): JsonBody<FilesStep>,
 ) -> JsonResult<StorageStepResult> {
-    let done = tokio::spawn(Box::pin(perform(app, step))).await.map_err(|error| ApiError::internal(&error))?;
+    let done =
+        tokio::spawn(Box::pin(perform_between_starts(app, step))).await.map_err(|error| ApiError::internal(&error))?;
     answer(done.map(|text| StorageStepResult { text: text.into() }))
 }
 
-async fn perform(app: Arc<App>, FilesStep { service, files, action, review }: FilesStep) -> Result<Sentence> {
-    let first = Context::new(&app, &service, STATUS_LIFE).await?;
+/// A start or a stop of the service interrupts a change of its files. Each attempt releases the files, because the next
+/// start may wait for them.
+async fn perform_between_starts(app: Arc<App>, step: FilesStep) -> Result<Sentence> {
+    let begun = Instant::now();
+    let phase = |ctx: &Context| (ctx.store.last_start(), ctx.shown().map(|it| (it.state, it.last_transition)));
+    loop {
+        let before = Context::new(&app, &step.service, Duration::ZERO).await?;
+        let earlier_phase = phase(&before);
+        let result = Box::pin(perform(&app, step.clone())).await;
+        if result.is_ok() || begun.elapsed() > START_WAIT {
+            return result;
+        }
+        if !before.is_changing_here() && phase(&before.renewed().await?) == earlier_phase {
+            return result;
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+async fn perform(app: &Arc<App>, FilesStep { service, files, action, review }: FilesStep) -> Result<Sentence> {
+    let first = Context::new(app, &service, STATUS_LIFE).await?;
     let mut memory = first.kept.memory.lock().await;
     let (mut ctx, begun) = (first.renewed().await?, Instant::now());
     while action != FilesAction::Keep && ctx.files != files {

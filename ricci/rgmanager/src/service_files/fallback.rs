@@ -14,7 +14,7 @@ use super::change::FileChange;
 use super::normalize::NodeNames;
 use super::replica::{IncomingVersion, Replica, State};
 use super::served::{self, ServedVersion, Usage};
-use super::version::{Tree, Version};
+use super::version::{Tree, Version, changed};
 use super::{Result, random};
 
 /// In the folder of the store.
@@ -33,6 +33,11 @@ pub struct Fallback {
 }
 
 impl Fallback {
+    /// All paths that the earlier version has replaced.
+    pub fn paths(&self) -> Vec<String> {
+        self.change.paths.keys().cloned().collect()
+    }
+
     /// The paths that nobody has edited since.
     pub fn reverted(&self, disk: &Tree) -> Vec<String> {
         let paths = self.change.paths.iter().filter(|(path, [_, after])| disk.get(*path) == after.as_ref());
@@ -177,6 +182,13 @@ impl Replica {
 
     pub fn fallback(&self) -> Option<Fallback> {
         self.state.fallback.clone()
+    }
+
+    /// Whether the version with the replaced files would undo an edit that was made after the fallback.
+    pub fn is_edited_since(&self, fallback: &Fallback, disk: &Tree) -> Result<bool> {
+        let reverted = fallback.reverted(disk);
+        let replaced = self.version(&fallback.replaced)?;
+        Ok(changed(&replaced.tree, disk).iter().any(|path| !reverted.contains(path)))
     }
 
     /// The service has served with the earlier version, so that version stays.

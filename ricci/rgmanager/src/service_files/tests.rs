@@ -494,3 +494,37 @@ fn first_version_is_the_way_back_until_a_server_has_started_with_another() {
     node.serve();
     assert_eq!(options(&mut node), (vec![], Some(Usage::Started)));
 }
+
+#[test]
+fn replaced_version_would_undo_any_edit_after_the_fallback() {
+    for (name, text, expected) in [("main", "corrected", true), ("other", "new", true), ("notes", "harmless", false)] {
+        let mut node = Node::new();
+        node.edit("main", Some("good"));
+        node.serve();
+        node.edit("main", Some("typo"));
+        node.edit("notes", Some("harmless"));
+        node.fall_back(usize::MAX).unwrap();
+        node.edit(name, Some(text));
+        let disk = node.replica.scan(&declared()).unwrap();
+        assert_eq!(node.replica.is_edited_since(&node.replica.fallback().unwrap(), &disk), Ok(expected), "{name}");
+    }
+}
+
+#[test]
+fn installed_files_can_go_back_to_the_served_version_of_their_archive() {
+    let mut former = Node::new();
+    former.edit("main", Some("good"));
+    former.serve();
+    let served = former.replica.current().unwrap();
+    former.edit("main", Some("typo"));
+    former.record();
+    let mut fresh = Node::new();
+    fresh.store.add(&[b"good".to_vec(), b"typo".to_vec()]).unwrap();
+    fresh.replica.install(former.replica.current().unwrap(), NOW).unwrap();
+    fresh.replica.keep_served(&served, Usage::Started).unwrap();
+    // The owner can record the typo before the server fails.
+    fresh.record();
+    fresh.reboot();
+    fresh.fall_back(usize::MAX).unwrap();
+    assert_eq!(fs::read_to_string(fresh.path("main")).unwrap(), "good");
+}

@@ -14,13 +14,16 @@ use model::sentence::Sentence;
 use model::status::{Alarm, AlarmKind};
 use node::corosync::conf;
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{broadcast, mpsc};
 use tokio::task::JoinSet;
 
 use super::store::StartMark;
 use crate::alarms::{AlarmReport, AlarmSource};
 use crate::machine::clock::Clock;
+use crate::resources::kernel_events::FailedJob;
 use crate::resources::run::lock;
+use crate::resources::systemd::Reloads;
 use crate::ricci_sockets;
 
 const TICK: Duration = Duration::from_secs(2);
@@ -53,7 +56,7 @@ pub fn socket_beside(control: &Path) -> PathBuf {
 #[serde(rename_all = "kebab-case")]
 pub enum ScanTrigger {
     Routine,
-    /// Somebody waits for the result.
+    /// Somebody waits for the result, or a reload has failed.
     Asked,
     /// The service was healthy on its owner, and is about to stop as planned.
     Move,
@@ -185,6 +188,23 @@ impl FileWatch {
             for (name, watched) in due.into_iter().take(LOOKS_MAX - looks.len()) {
                 watched.due = None;
                 looks.spawn(self.clone().look(name.clone(), ScanTrigger::Routine));
+            }
+        }
+    }
+
+    /// Looks at once after a failed reload, because no rest of the files and no other node can mend that. Runs until
+    /// the driver ends.
+    pub(crate) async fn follow_reloads(self, mut failed_jobs: broadcast::Receiver<FailedJob>) {
+        loop {
+            let FailedJob { service, unit } = match failed_jobs.recv().await {
+                Ok(job) => job,
+                // The routine looks find those.
+                Err(RecvError::Lagged(_)) => continue,
+                Err(RecvError::Closed) => return,
+            };
+            let is_declared = lock(&self.services).get(&service).is_some_and(|watched| watched.is_declared);
+            if is_declared && Box::pin(Reloads::read(&[unit])).await.is_ok_and(|reloads| reloads.failed.is_some()) {
+                self.clone().look(service, ScanTrigger::Asked).await;
             }
         }
     }

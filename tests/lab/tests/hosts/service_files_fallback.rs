@@ -3,8 +3,9 @@
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the tests print advice")]
 
 use std::net::SocketAddrV4;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
+use lab::Endpoint;
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 
 use crate::advice::{SOON, sh, shows};
@@ -70,11 +71,19 @@ fn has_served(cluster: &Cluster, host: usize, number: u32, usage: &str) {
     shows(cluster, host, &line, usage);
 }
 
+/// Without an event, the problem would take the 45 s for which a difference is tolerated.
+fn shows_at_once(cluster: &Cluster, text: &str) {
+    let begun = Instant::now();
+    shows(cluster, 2, "clustat --problems", text);
+    println!("shown after {:?}", begun.elapsed());
+    assert!(begun.elapsed() < Duration::from_secs(15), "{text}");
+}
+
 #[test]
 fn failed_reload_holds_an_edit_back() {
     let cluster = &boot(&format!("ExecReload={TEST}"));
     sh(cluster, 1, &format!("{}; ! systemctl reload shop", typo("refused")));
-    shows(cluster, 2, PROBLEMS, "the last reload of shop.service has failed");
+    shows_at_once(cluster, "the last reload of shop.service has failed");
     sh(cluster, 2, &format!("grep hello {SETTINGS}"));
     sh(cluster, 1, &format!("{}; systemctl reload shop", edit("corrected")));
     arrives(cluster, 2, "corrected");
@@ -84,7 +93,7 @@ fn failed_reload_holds_an_edit_back() {
     arrives(cluster, 2, "late");
     has_served(cluster, 2, 2, "running");
     sh(cluster, 1, "! systemctl reload shop");
-    shows(cluster, 2, PROBLEMS, "shop may not start with the changes to /etc/shop/main.json");
+    shows_at_once(cluster, "shop may not start with the changes to /etc/shop/main.json");
     cluster.lab.power_off(1).unwrap();
     cluster.wait_owner(2, "shop", 2, SOON).unwrap();
     serves(cluster, "corrected");
@@ -143,4 +152,67 @@ fn edit_returns_if_the_earlier_version_fails_too() {
     serves(cluster, "harmless");
     sh(cluster, 1, "grep -r fresh /var/lib/cluster/files/*/set-aside && ccs --syncfiles shop from=node1");
     shows(cluster, 1, &format!("{PROBLEMS} | grep -q 'went back' || echo gone"), "gone");
+}
+
+#[test]
+fn advice_after_a_fallback_does_not_undo_a_correction() {
+    let cluster = &boot(&format!("ExecStartPre={TEST}"));
+    sh(cluster, 1, "clusvcadm --standby node2");
+    sh(cluster, 1, &format!("echo harmless >/etc/shop/notes; {}; ! systemctl restart shop", typo("new")));
+    shows(cluster, 1, "clustat --problems", "with the changes to /etc/shop/main.json, /etc/shop/notes, so");
+    serves(cluster, "hello");
+    sh(cluster, 1, &edit("new"));
+    shows(cluster, 1, PROBLEMS, "still lacks your changes to /etc/shop/notes");
+    let problems = sh(cluster, 1, "clustat --problems; true");
+    assert!(!problems.contains("version=") && !problems.contains("did not start"), "{problems}");
+}
+
+#[test]
+fn choice_of_a_version_waits_for_a_start_attempt() {
+    let cluster = &boot("ExecStartPre=/bin/sh -c 'test ! -e /run/slow || { rm /run/slow; sleep 15; }'");
+    sh(cluster, 1, &edit("second"));
+    arrives(cluster, 2, "second");
+    sh(cluster, 1, "touch /run/slow; clusvcadm --no-wait -R shop");
+    shows(cluster, 1, "test -e /run/slow || echo starting", "starting");
+    sh(cluster, 1, "ccs --syncfiles shop from=node1 version=1");
+    for host in [1, 2] {
+        sh(cluster, host, &format!("grep hello {SETTINGS}"));
+    }
+}
+
+#[test]
+fn archive_with_a_refused_edit_brings_the_service_back() {
+    let cluster = &boot(&format!("ExecReload={TEST}"));
+    for host in [1, 2] {
+        sh(cluster, host, "echo ricci:westos | chpasswd");
+    }
+    sh(cluster, 1, "ccs --syncfiles shop paths=/etc/shop,/etc/systemd/system/shop.service from=node1");
+    sh(cluster, 1, &format!("{}; systemctl restart shop", edit("second")));
+    has_served(cluster, 1, 3, "started");
+    sh(cluster, 1, &format!("{}; ! systemctl reload shop", typo("refused")));
+    let said = sh(cluster, 1, "ccs --backupcluster /root/archive 2>&1");
+    println!("{said}");
+    assert!(said.contains("the last reload of shop.service has failed") && said.contains("version 3-"), "{said}");
+
+    let rebuild = |damage: &str| {
+        let name = sh(cluster, 1, "corosync-cmapctl -g totem.cluster_name | sed 's/.* //'");
+        sh(cluster, 1, &format!("HOME=/root ccs -p westos -h node1 --destroycluster {}", name.trim()));
+        for host in [1, 2] {
+            sh(cluster, host, "rm -rf /etc/shop /var/lib/cluster/files /etc/systemd/system/shop.service*");
+            sh(cluster, host, &format!("systemctl daemon-reload; {damage}"));
+        }
+        let line = "HOME=/root ccs -p westos --rebuildcluster /root/archive 2>&1";
+        let done = cluster.lab.exec_within(4 * SOON, Endpoint::Host(1), &["sh", "-c", line]).unwrap();
+        println!("{}", done.stdout);
+        (done.code, done.stdout)
+    };
+    let (code, said) = rebuild("true");
+    assert!(code == 0 && said.contains(WENT_BACK) && !said.contains("not installed"), "{said}");
+    serves(cluster, "second");
+    let kept = [1, 2].map(|host| sh(cluster, host, "cat /var/lib/cluster/files/*/set-aside/*/etc/shop/*; true"));
+    assert!(kept.concat().contains("refused"));
+
+    // No archive has this file.
+    let (code, said) = rebuild("rm /opt/shop/server.py");
+    assert!(code == 1 && said.contains("- shop: failing") && said.contains("clustat --why shop"), "{said}");
 }

@@ -304,6 +304,7 @@ impl Driver {
         tasks.spawn(alarms::upkeep::run(alarms.connect(), feed.clone()));
         let watch = crate::service_files::watch::FileWatch::new(&options.socket, clock, alarms.connect().1);
         tasks.spawn(watch.clone().run());
+        tasks.spawn(watch.clone().follow_reloads(watched.failed_jobs()));
         let driver = Self {
             engine,
             clock,

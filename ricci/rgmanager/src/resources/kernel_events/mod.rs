@@ -60,6 +60,13 @@ pub(crate) enum NodeChange {
     Unit(String),
 }
 
+/// A job of systemd, such as a reload, has failed for a unit of a service that runs here.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct FailedJob {
+    pub(crate) service: ServiceName,
+    pub(crate) unit: String,
+}
+
 /// The address that a resource sets, and the systemd unit that it runs.
 pub(crate) fn address_and_unit(resource: &Resource) -> Option<(Option<IpAddr>, Option<String>)> {
     let mapped = mapping::map(resource).ok()?;
@@ -122,13 +129,18 @@ struct WatchState {
     wake: OwnedFd,
     /// Sending fails while nothing is subscribed.
     appeared: broadcast::Sender<NodeChange>,
+    failed_jobs: broadcast::Sender<FailedJob>,
 }
 
 /// Starts the thread, and the task that listens to systemd. Notices arrive as soon as resources are watched.
 pub fn start(cgroups: Result<Cgroups, String>) -> std::io::Result<(KernelWatch, mpsc::Receiver<ResourceNotice>)> {
     let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
-    let shared =
-        Arc::new(WatchState { targets: Mutex::default(), wake, appeared: broadcast::Sender::new(NOTICES_MAX) });
+    let shared = Arc::new(WatchState {
+        targets: Mutex::default(),
+        wake,
+        appeared: broadcast::Sender::new(NOTICES_MAX),
+        failed_jobs: broadcast::Sender::new(NOTICES_MAX),
+    });
     let (give, notices) = mpsc::channel(NOTICES_MAX);
     let (say_missing, bus) = watch::channel(Some(units::NOT_YET.to_owned()));
     // Exits when the receiver of the notices is dropped.
@@ -156,6 +168,10 @@ impl KernelWatch {
     /// Subscribes to new addresses and to the changes of all links and units.
     pub(crate) fn appeared(&self) -> broadcast::Receiver<NodeChange> {
         self.shared.appeared.subscribe()
+    }
+
+    pub(crate) fn failed_jobs(&self) -> broadcast::Receiver<FailedJob> {
+        self.shared.failed_jobs.subscribe()
     }
 
     /// Applies a newly activated configuration.

@@ -15,7 +15,7 @@ use zbus::connection::Builder;
 use zbus::message::{Message, Type};
 use zbus::{Connection, MatchRule, MessageStream, Variant};
 
-use super::{NodeChange, ResourceNotice, WatchState};
+use super::{FailedJob, NodeChange, ResourceNotice, WatchState};
 use crate::resources::systemd::{UNITS_PATH, path_of};
 
 const SYSTEMD: &str = "org.freedesktop.systemd1";
@@ -142,6 +142,7 @@ async fn follow(signals: &mut Signals, shared: &WatchState, notices: &mpsc::Send
             Some(Err(error)) => return model::chain(&error),
             Some(Ok(message)) => match said(&message) {
                 UnitSignal::Unit(path) => notice(shared, notices, |unit| *unit == path),
+                UnitSignal::JobFailed(unit) => report_failed_job(shared, notices, &unit),
                 // The subscription is lost too, so reconnect and subscribe again.
                 UnitSignal::SystemdGone => return "systemd disconnected from D-Bus".to_owned(),
                 UnitSignal::Nothing => {}
@@ -155,6 +156,8 @@ async fn follow(signals: &mut Signals, shared: &WatchState, notices: &mpsc::Send
 enum UnitSignal {
     /// Something happened to the unit with this object path.
     Unit(String),
+    /// With the name of the unit.
+    JobFailed(String),
     SystemdGone,
     Nothing,
 }
@@ -174,15 +177,24 @@ fn said(message: &Message) -> UnitSignal {
                 (interface == UNIT && (told || perhaps)).then_some(path)
             })
         }
-        "JobRemoved" => body.deserialize::<(u32, zbus::OwnedObjectPath, String, String)>().ok().and_then(|removed| {
-            let (_, _, unit, result) = removed;
-            (result != "done").then(|| path_of(&unit))
-        }),
+        "JobRemoved" => match body.deserialize::<(u32, zbus::OwnedObjectPath, String, String)>() {
+            Ok((_, _, unit, result)) if result != "done" => return UnitSignal::JobFailed(unit),
+            _ => None,
+        },
         "UnitRemoved" => body.deserialize::<(String, zbus::OwnedObjectPath)>().ok().map(|(unit, _)| path_of(&unit)),
         "NameOwnerChanged" => return UnitSignal::SystemdGone,
         _ => None,
     };
     said.map_or(UnitSignal::Nothing, UnitSignal::Unit)
+}
+
+fn report_failed_job(shared: &WatchState, notices: &mpsc::Sender<ResourceNotice>, unit: &str) {
+    let path = path_of(unit);
+    notice(shared, notices, |object| *object == path);
+    let targets = shared.targets.lock().unwrap_or_else(PoisonError::into_inner);
+    for (name, _) in targets.iter().filter(|(_, target)| target.objects.contains(&path)) {
+        drop(shared.failed_jobs.send(FailedJob { service: name.service.clone(), unit: unit.to_owned() }));
+    }
 }
 
 /// Triggers a check of the resources for these units.
@@ -204,6 +216,7 @@ mod tests {
 
     use model::ids::{ResourceName, ServiceName, Time};
     use rustix::event::{EventfdFlags, eventfd};
+    use tokio::sync::broadcast;
 
     use super::super::{Notice, WatchTarget};
     use super::*;
@@ -313,7 +326,12 @@ mod tests {
         let targets = [("systemd:nginx", "nginx.service"), ("systemd:db", "postgresql@15-main.service")];
         let targets = targets.map(|(resource, unit)| (name(resource), target(unit))).into();
         let wake = eventfd(0, EventfdFlags::CLOEXEC).unwrap();
-        Arc::new(WatchState { targets: Mutex::new(targets), wake, appeared: tokio::sync::broadcast::Sender::new(1) })
+        Arc::new(WatchState {
+            targets: Mutex::new(targets),
+            wake,
+            appeared: broadcast::Sender::new(1),
+            failed_jobs: broadcast::Sender::new(1),
+        })
     }
 
     type ListenerChannels = (mpsc::Receiver<ResourceNotice>, watch::Receiver<BusProblem>);
