@@ -1,12 +1,12 @@
 //! Removes what this node has of its cluster when it leaves for good: configuration, keys, secrets and tasks.
 
+use machine::atomic_files;
 use management::wire::api::ProblemCode;
-use node::atomic_files;
 use node::corosync::addresses;
 use node::fencing::device_addresses::FenceAddresses;
 use rgmanager::conf::store;
 use rgmanager::resources::paths;
-use rgmanager::resources::systemd::drop_ins;
+use rgmanager::resources::units::drop_ins;
 
 use super::app::App;
 use super::host::{Daemon, Host};

@@ -10,9 +10,9 @@ use axum::extract::{Extension, State};
 use axum::http::StatusCode;
 use calls::rebuild::{RebuildAction, RebuildState, RebuildStep};
 use engine::{Intent, Intents};
+use machine::atomic_files::{self, off_loop};
 use model::ids::ServiceName;
 use model::sentence;
-use node::atomic_files::{self, off_loop};
 use rgmanager::conf::store::INTENTS;
 use serde::Serialize;
 

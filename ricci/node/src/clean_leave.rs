@@ -3,10 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
+use machine::atomic_files::{self, FileError};
 use model::ids::{BootId, NodeId};
 use serde::{Deserialize, Serialize};
-
-use crate::atomic_files::{self, FileError};
 
 #[derive(Serialize, Deserialize)]
 struct CleanLeave {

@@ -3,9 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use machine::atomic_files::{self, FileError};
 use model::status::Alarm;
-
-use crate::atomic_files::{self, FileError};
 
 fn path(socket: &Path) -> PathBuf {
     socket.with_file_name("refusal.json")

@@ -13,7 +13,6 @@ mod databases;
 mod fake_systemd;
 mod fast_detection;
 pub mod fencing;
-pub mod machine;
 pub mod membership;
 mod options;
 mod prerequisites;
@@ -30,14 +29,13 @@ use resources::kernel_events;
 use resources::output::{cause, masking, ports};
 
 pub use client_checks::passes_client_check;
-pub use connectivity::ping::ping;
 pub use databases::{BackupRequest, BackupWork, reindex};
 pub use fencing::watchdog::watchdog_problem;
 
 /// Reads a text as what systemctl prints and as what the kernel reports. Only for tests with damaged text.
 #[doc(hidden)]
 pub fn read_output(text: &str) {
-    resources::systemd::read_output(text);
+    machine::read_output(text);
     ports::read_output(text);
     readiness::trials::read_output(text);
     service_files::read_output(text);
@@ -48,9 +46,6 @@ pub fn read_output(text: &str) {
         assert!(cause.len() <= cause::CAUSE_BYTES_MAX && !cause.contains(char::is_control), "{cause:?}");
     }
     kernel_events::mounts::parse(text);
-    for (_, body) in machine::netlink::messages(text.as_bytes()) {
-        drop((machine::netlink::OwnAddress::read(body), machine::netlink::Link::read(body)));
-    }
 }
 
 /// Reads bytes as the answer of every kind of server to a client check, and as a packet of another node. Only for

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use machine::cgroup::Cgroups;
 use model::conf::document::encoding::NotText;
 use model::ids::NodeName;
 use model::status::Alarm;
@@ -10,7 +11,6 @@ use node::corosync::query;
 use super::conf::store::{FileError, Paths};
 use super::fencing::fence_agents::FenceAgents;
 use super::fencing::watchdog::WatchdogError;
-use super::machine::cgroup::Cgroups;
 use super::resources::paths::SystemPaths;
 
 /// The options from `main`.
@@ -53,9 +53,9 @@ pub enum StartError {
     #[error("{}. {}", .0.cause, .0.remedy)]
     Refused(Box<Alarm>),
     #[error("cannot replace the packaged configuration of corosync")]
-    Takeover(#[source] node::atomic_files::FileError),
+    Takeover(#[source] machine::atomic_files::FileError),
     #[error("cannot remove the record of the last leave")]
-    CleanLeave(#[source] node::atomic_files::FileError),
+    CleanLeave(#[source] machine::atomic_files::FileError),
     #[error("cannot get the ID of this node from corosync; check it with: systemctl status corosync")]
     NoCorosync(#[source] query::QueryError),
     #[error("cannot unfence {node}; no services start on it. Check the devices in its <unfence> section")]

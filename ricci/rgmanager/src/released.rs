@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::readiness::failed_runs::{self, FailedRun};
 use crate::readiness::last_served::{self, LastServedTimes};
-use crate::resources::systemd::ServerRecord;
+use crate::resources::units::ServerRecord;
 
 #[path = "../../../engine/tests/it/kept_json.rs"]
 mod kept_json;

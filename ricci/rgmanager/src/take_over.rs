@@ -3,11 +3,11 @@
 
 use std::path::{Path, PathBuf};
 
+use machine::atomic_files;
 use model::attributes::AttributeChange;
 use model::conf::types::Conf;
 use model::ids::Time;
 use model::sentence::Text;
-use node::atomic_files;
 
 use super::membership::identity;
 use super::options::Options;

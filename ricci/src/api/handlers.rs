@@ -26,9 +26,12 @@ use management::wire::api::{
 use model::agents::metadata::{AgentClass, AgentSchema};
 use model::conf::Document;
 use model::control_socket::{PutConfResult, Reply, SocketRequest};
+use model::detection;
 use model::ids::{NodeName, RequestId, ServiceName};
 use model::placement::why::{Assumption, Explanation, Prediction};
 use model::status::{Answer, ClusterStatus, Outcome, Request, StreamItem, StreamPosition, failure_watch};
+use rgmanager::conf::store::PAUSES;
+use rgmanager::membership::pauses;
 use serde::Deserialize;
 
 use super::openapi;
@@ -46,9 +49,6 @@ use crate::http::request_body::JsonBody;
 use crate::managers::pairing;
 use crate::take_over::{heartbeat_files, pacemaker_files};
 use crate::{balancer, leave, storage};
-use model::detection;
-use rgmanager::conf::store::PAUSES;
-use rgmanager::membership::pauses;
 
 /// Timeout for queries that rgmanager serves from memory.
 const ASK_WAIT: Duration = Duration::from_secs(3);
@@ -139,7 +139,7 @@ pub(crate) async fn node(State(app): AppState) -> JsonResult<NodeReport> {
         fence_key: fence_key::fingerprint(&app).await?,
         operation: app.operations.last().await,
         watches: watches(&app).await,
-        distribution: node::distribution::here(),
+        distribution: machine::packages::distribution::here(),
         other_cluster,
         pauses: pauses::read(&app.options.cluster_state_dir.join(PAUSES)).map(detection::pauses::Pauses::summarized),
     }))
@@ -314,7 +314,7 @@ pub(super) async fn check_conf(
     conf::check_length(&check.text)?;
     let said = if check.agents { conf::ask_agents(&app, &check.text, None).await } else { Vec::new() };
     let secrets = app.secrets.clone();
-    let mut findings = node::atomic_files::off_loop(move || {
+    let mut findings = machine::atomic_files::off_loop(move || {
         let mut findings = conf::check(&check.text);
         findings.extend(node::secrets::findings(&secrets, &Document::parse(&check.text).0));
         findings
@@ -344,7 +344,7 @@ pub(super) async fn preview_conf(
 ) -> JsonResult<ConfPreview> {
     conf::check_length(&check.text)?;
     let Json(present) = conf(State(app)).await?;
-    node::atomic_files::off_loop(move || conf::preview(&present, &check.text)).await.map(Json)
+    machine::atomic_files::off_loop(move || conf::preview(&present, &check.text)).await.map(Json)
 }
 
 pub(super) async fn explain(State(app): AppState, Path(service): Path<String>) -> JsonResult<Box<Explanation>> {

@@ -3,13 +3,12 @@
 
 use std::path::PathBuf;
 
+use machine::atomic_files::{self, FileError};
+use management::wire::api::{HostOperation, HostOperationKind};
+use model::ids::BootId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
-
-use management::wire::api::{HostOperation, HostOperationKind};
-use model::ids::BootId;
-use node::atomic_files::{self, FileError};
 
 use crate::clock::now_ms;
 

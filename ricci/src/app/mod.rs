@@ -9,7 +9,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use calls::receipts::Receipts;
+use machine::atomic_files::FileError;
+use management::wire::usage::Counters;
 use model::ids::BootId;
+use node::agents::catalogue::Catalogue;
+use node::secrets::Secrets;
 use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::time::Instant;
 
@@ -23,10 +27,6 @@ use crate::auth::pins::{PINS, PinError, Pins};
 use crate::auth::tokens::Tokens;
 use crate::control_socket::Rgmanager;
 use crate::host::log::{Log, OwnLines};
-use management::wire::usage::Counters;
-use node::agents::catalogue::Catalogue;
-use node::atomic_files::FileError;
-use node::secrets::Secrets;
 
 /// Maximum concurrent status streams; each holds a connection to rgmanager.
 const STREAMS_MAX: usize = 32;

@@ -29,7 +29,7 @@ const WEB_WAIT: Duration = Duration::from_secs(5);
 const WEB_PORTS_MAX: usize = 16;
 
 pub(super) async fn project(query: &ProjectQuery) -> ProjectFacts {
-    let mut facts = ProjectFacts { platform: node::distribution::platform(), ..ProjectFacts::default() };
+    let mut facts = ProjectFacts { platform: machine::packages::distribution::platform(), ..ProjectFacts::default() };
     if docker::is_installed() {
         facts.architecture = Some(std::env::consts::ARCH.to_owned());
         match read(query, &mut facts).await {
@@ -284,7 +284,7 @@ pub(super) async fn host(needs: &HostNeeds) -> Result<HostFacts, ApiError> {
         ..HostFacts::default()
     };
     if let Some(path) = application.store_path() {
-        let [own, directory] = [path, &application.directory].map(|it| node::atomic_files::resolved(Path::new(it)));
+        let [own, directory] = [path, &application.directory].map(|it| machine::atomic_files::resolved(Path::new(it)));
         let is_beside = store::is_beside(&application, path).await.map_err(refused)?;
         facts.store = Some(StoreFacts { is_beside, overlaps: !is_apart(&own, &directory) });
     }

@@ -17,6 +17,7 @@ use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Extension, Path, Query, State};
 use commands::cluster::logs::LocalConf;
+use machine::atomic_files::off_loop;
 use management::setup::applications::{
     ApplicationStep, ApplicationStepResult, ContainerStatus, HostFacts, HostNeeds, ProjectFacts, ProjectQuery,
 };
@@ -27,7 +28,6 @@ use model::ids::ServiceName;
 use model::sentence;
 use node::applications::compose::{ComposeRecord, SERVICE};
 use node::applications::docker;
-use node::atomic_files::off_loop;
 use serde::Deserialize;
 
 use self::agent::repairs;

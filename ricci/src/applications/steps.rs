@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
+use machine::atomic_files;
 use management::setup::applications::project::Project;
 use management::setup::applications::{ApplicationStep, ApplicationStepResult, Tags};
 use model::conf::services;
@@ -12,7 +13,6 @@ use model::ids::NodeName;
 use model::sentence;
 use model::sentence::Sentence;
 use node::applications::{compose, docker};
-use node::atomic_files;
 
 use super::{checked, refused, transfer};
 use crate::app::App;

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 
+use machine::atomic_files::{self, FileError};
+use node::fingerprint::Fingerprint;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, broadcast};
 
 use super::sessions::Sessions;
 use crate::clock::now_ms;
-use node::atomic_files::{self, FileError};
-use node::fingerprint::Fingerprint;
 
 /// More managers than anyone runs; keeps the file and every lookup small.
 const PINS_MAX: usize = 64;

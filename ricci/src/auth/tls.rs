@@ -5,6 +5,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use machine::atomic_files::{self, FileError};
+use node::fingerprint::Fingerprint;
+use pinning::{Trust, provider};
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
@@ -16,9 +19,6 @@ use rustls::{ClientConfig, DigitallySignedStruct, DistinguishedName as Hint, Err
 use time::{Duration, OffsetDateTime};
 
 use super::old_certificate;
-use node::atomic_files::{self, FileError};
-use node::fingerprint::Fingerprint;
-use pinning::{Trust, provider};
 
 /// This node's certificate, in the state folder.
 pub(crate) const CERTIFICATE: &str = "certificate.pem";

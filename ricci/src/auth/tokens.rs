@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use node::atomic_files::{self, FileError};
+use machine::atomic_files::{self, FileError};
 use node::fingerprint::sha256_hex;
 
 /// Long enough to carry the token from a terminal to a browser elsewhere.

@@ -5,11 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use machine::process::capture;
 use model::conf::types::Conf;
 
 use crate::app::App;
 use crate::cluster::conf;
-use node::process::capture;
 
 /// A load balancer can be added at any time.
 const EVERY: Duration = Duration::from_secs(30);

@@ -9,10 +9,10 @@ mod trial;
 
 use std::path::Path;
 
+use machine::atomic_files::{self, off_loop};
 use management::setup::balancer::{KernelTable, TABLE, read_table};
 
 use crate::http::problem::ApiError;
-use node::atomic_files::{self, off_loop};
 
 pub(super) use connections::synchronize;
 pub(super) use network::network;

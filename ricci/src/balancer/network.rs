@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
+use machine::atomic_files::{self, off_loop};
+use machine::process::capture;
 use management::setup::balancer::NodeNetwork;
 
 use crate::http::problem::ApiError;
-use node::atomic_files::{self, off_loop};
-use node::process::capture;
 
 const WAIT: Duration = Duration::from_secs(3);
 

@@ -4,14 +4,14 @@
 use std::path::Path;
 use std::time::Duration;
 
+use machine::atomic_files::{self, off_loop};
+use machine::process::{ProcessError, Run};
 use management::setup::balancer::{TestedServer, trial_config, trial_results};
 use management::wire::api::ProblemCode;
 use model::sentence;
 
 use crate::app::App;
 use crate::http::problem::ApiError;
-use node::atomic_files::{self, off_loop};
-use node::process::{ProcessError, Run};
 
 const PROGRAM: &str = "/usr/sbin/ldirectord";
 /// ldirectord checks one server after the other, and waits up to 30 s for each if nothing else is configured.
@@ -19,7 +19,7 @@ const WAIT: Duration = Duration::from_secs(60);
 
 pub(crate) async fn test_servers(app: &App, config: &str) -> Result<Vec<TestedServer>, ApiError> {
     if !Path::new(PROGRAM).exists() {
-        let advice = node::distribution::advice("ldirectord");
+        let advice = machine::packages::distribution::advice("ldirectord");
         return Err(ApiError::new(ProblemCode::NotFound, sentence!("ldirectord is not installed. {advice}", advice)));
     }
     let _one_at_a_time = app.balancer_tests.lock().await;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use machine::process::detach;
 use model::conf::services::databases::DatabaseKind;
 use model::control_socket::{Reply, SocketRequest};
 use model::ids::ServiceName;
@@ -21,8 +22,8 @@ use crate::auth::tokens;
 use crate::balancer;
 use crate::clock::now_ms;
 use crate::cluster::conf::{self, ConfHeader};
+use crate::host::Daemon;
 use crate::host::log::OwnLines;
-use crate::host::{Daemon, detach};
 use crate::legacy::{self, Legacy};
 use crate::managers::{revocations, root_login};
 use crate::options::{Options, Switch};

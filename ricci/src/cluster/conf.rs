@@ -4,24 +4,24 @@
 
 use std::path::Path;
 
+use machine::atomic_files::{self, FileError};
 use management::wire::api::{ConfAccepted, ConfDocument, ConfOnDisk, ConfPreview, ProblemCode, PutConf};
 use model::conf::changes::delta::Delta;
 use model::conf::cluster::corosync::MADE;
 use model::conf::document::encoding::decode;
+use model::conf::services::data_id;
 use model::conf::{Document, Finding, Severity, agent_validation};
 use model::control_socket::{PutConfResult, Reply, STORE_LIMIT, SocketRequest};
 use model::ids::{ConfDigest, ConfVersion};
 use model::sentence;
+use node::corosync::conf::{self, Purpose, is_fatal};
+use rgmanager::conf::validation;
 
 use super::{corosync_key, other_cluster};
 use crate::app::App;
 use crate::control_socket::{self, SocketError, unexpected};
 use crate::host::Daemon;
 use crate::http::problem::ApiError;
-use model::conf::services::data_id;
-use node::atomic_files::{self, FileError};
-use node::corosync::conf::{self, Purpose, is_fatal};
-use rgmanager::conf::validation;
 
 /// cluster.conf holds fence device passwords.
 const CONF_MODE: u32 = 0o600;

@@ -6,15 +6,15 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use machine::atomic_files;
 use management::wire::api::{CorosyncKey, ProblemCode};
+use model::sentence;
 
 use super::other_cluster;
 use crate::app::App;
 use crate::auth::tls;
 use crate::host::Daemon;
 use crate::http::problem::ApiError;
-use model::sentence;
-use node::atomic_files;
 
 /// The default key size of `corosync-keygen`.
 const MADE_BYTES: usize = 256;

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use machine::atomic_files;
 use management::wire::api::{HostOperation, HostOperationKind};
 use model::control_socket::SocketRequest;
 use tokio::time::{Instant, sleep};
@@ -16,7 +17,6 @@ use crate::clock::now_ms;
 use crate::control_socket::LISTEN_POLL;
 use crate::host::{Daemon, Host};
 use crate::http::problem::ApiError;
-use node::atomic_files;
 
 /// Time to send the response before rebooting.
 const REBOOT_PAUSE: Duration = Duration::from_millis(500);

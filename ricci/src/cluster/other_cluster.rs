@@ -6,16 +6,17 @@
 use std::path::Path;
 use std::time::Duration;
 
+use machine::atomic_files;
 use management::wire::api::{CorosyncCluster, ProblemCode};
+use model::sentence;
+use model::sentence::Sentence;
+use node::corosync::RuntimeConf;
+use node::other_managers;
 
 use super::conf;
 use crate::app::App;
 use crate::host::{Daemon, Host};
 use crate::http::problem::ApiError;
-use model::sentence;
-use model::sentence::Sentence;
-use node::corosync::RuntimeConf;
-use node::{atomic_files, other_managers};
 
 /// How long the report on the node waits for corosync; it is returned without the answer.
 pub(crate) const REPORT_WAIT: Duration = Duration::from_secs(2);

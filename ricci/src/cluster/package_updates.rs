@@ -12,19 +12,19 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Extension, State};
 use axum::http::StatusCode;
+use machine::atomic_files::{self, FileError};
+use machine::process::detach::{self, Start};
 use management::wire::packages::{NodePackages, PackageUpdate, PackageUpdateState, UpdatePackages};
 use model::sentence;
 
 use crate::app::App;
 use crate::control_socket::Rgmanager;
 use crate::host::Host;
-use crate::host::detach::{self, Start};
 use crate::host::log::last_lines;
 use crate::http::caller::Manager;
 use crate::http::problem::ApiError;
 use crate::http::request_body::JsonBody;
 use crate::options::{Options, Switch};
-use node::atomic_files::{self, FileError};
 
 const ID_MAX: usize = 100;
 const SOCKET_WAIT: Duration = Duration::from_secs(10);

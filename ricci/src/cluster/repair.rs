@@ -10,6 +10,7 @@ use axum::Json;
 use axum::extract::{Extension, State};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use machine::atomic_files::{self, FileError};
 use management::health::diagnosis::facts::KeyFile;
 use management::health::diagnosis::repair::{RepairNode, RepairResult};
 use management::wire::api::{HostOperationKind, ProblemCode, PutConf};
@@ -18,7 +19,6 @@ use model::conf::types::Conf;
 use model::conf::{agent_validation, digest, load};
 use model::control_socket::{Reply, SocketRequest};
 use model::status::ClusterStatus;
-use node::atomic_files::{self, FileError};
 use node::corosync::query;
 use rgmanager::conf::store;
 

@@ -3,15 +3,15 @@
 
 use std::collections::BTreeSet;
 
+use machine::atomic_files::off_loop;
 use management::wire::api::{ProblemCode, Secret, SecretNames};
 use model::conf::Document;
 use model::conf::secrets::sealed::{self, referred};
+use node::secrets::SecretError;
 
 use super::conf;
 use crate::app::App;
 use crate::http::problem::ApiError;
-use node::atomic_files::off_loop;
-use node::secrets::SecretError;
 
 /// More would be a mistake or an attack on the disk.
 const SECRETS_MAX: usize = 2000;

@@ -8,13 +8,13 @@ use axum::Json;
 use axum::extract::{self, Extension, State};
 use axum::http::StatusCode;
 use calls::tasks::{Progress, TaskCopy, is_id};
+use machine::atomic_files::{self, FileError};
+use machine::process::detach::{self, Start};
 use management::wire::api::ProblemCode;
 use model::ids::Time;
-use node::atomic_files::{self, FileError};
 
 use crate::app::App;
 use crate::clock::now_ms;
-use crate::host::detach::{self, Start};
 use crate::http::caller::Manager;
 use crate::http::problem::ApiError;
 use crate::http::request_body::JsonBody;

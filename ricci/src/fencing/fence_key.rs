@@ -5,13 +5,13 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use machine::atomic_files;
 use management::wire::api::{FenceKey, MakeFenceKey, ProblemCode};
 use sha2::{Digest as _, Sha256};
 
 use crate::app::App;
 use crate::auth::tls;
 use crate::http::problem::ApiError;
-use node::atomic_files;
 
 /// The maximum that fence_virtd reads.
 const BYTES_MAX: usize = 4096;

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Extension, State};
+use machine::atomic_files::off_loop;
+use machine::process::{Run, capture};
 use management::health::telling_line;
 use management::setup::guests::{Guest, GuestList, GuestQuery};
 use management::setup::platforms;
@@ -17,6 +19,10 @@ use model::agents::metadata::AgentClass;
 use model::conf::types::FenceInstance;
 use model::control_socket::{FenceOperation, Reply, SocketRequest};
 use model::sentence;
+use node::agents::catalogue::mask;
+use node::corosync::conf;
+use node::fencing::ipmi_password;
+use node::secrets::ResolvedArguments;
 use rgmanager::fencing::{fence_agents, hypervisor, own_bmc};
 
 use crate::app::App;
@@ -24,12 +30,6 @@ use crate::control_socket::unexpected;
 use crate::http::caller::Manager;
 use crate::http::problem::ApiError;
 use crate::http::request_body::JsonBody;
-use node::agents::catalogue::mask;
-use node::atomic_files::off_loop;
-use node::corosync::conf;
-use node::fencing::ipmi_password;
-use node::process::{Run, capture};
-use node::secrets::ResolvedArguments;
 
 /// The slowest agents log in to the web interface of a switch.
 const WAIT: Duration = Duration::from_secs(60);

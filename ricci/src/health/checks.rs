@@ -6,7 +6,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use machine::atomic_files::off_loop;
 use management::wire::api::{Certificate, FileSystem, NodeHealth, NodeLink};
+use node::corosync::query;
 use rustix::fs::{StatVfsMountFlags, stat, statvfs};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -17,8 +19,6 @@ use crate::app::App;
 use crate::auth::tls::CERTIFICATE;
 use crate::clock::now_ms;
 use crate::host::Daemon;
-use node::atomic_files::off_loop;
-use node::corosync::query;
 
 /// Timeout for the corosync query.
 const LINKS_WAIT: Duration = Duration::from_secs(2);

@@ -5,17 +5,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use machine::atomic_files::off_loop;
 use management::formats::openmetrics::{Metrics, NODE_STATES, SERVICE_STATES, UNKNOWN, flag, seconds};
 use management::wire::api::{DaemonState, NodeHealth, NodeReport};
 use model::conf::types::Conf;
 use model::status::ClusterStatus;
+use node::fingerprint::Fingerprint;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
 use crate::app::App;
 use crate::cluster::conf;
-use node::atomic_files::off_loop;
-use node::fingerprint::Fingerprint;
 
 /// Certificates of monitoring systems, beside cluster.conf.
 const MONITORING: &str = "monitoring.pem";

@@ -6,10 +6,10 @@ use axum::Json;
 use axum::extract::State;
 use commands::clustat::bundle::{part, peers};
 use commands::cluster::logs::LocalConf;
+use machine::atomic_files::off_loop;
 use management::formats::period::Period;
 use management::wire::bundle::{BundlePart, PeerBundleAnswer, PeerBundleQuestion};
 use management::wire::logs::{LogQuery, NodeLog};
-use node::atomic_files::off_loop;
 
 use crate::app::App;
 use crate::cluster::peers::{Fallback, PeerCall, check_proof, places};

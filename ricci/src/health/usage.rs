@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
+use machine::atomic_files::off_loop;
 use management::wire::usage::{self, Counters, LinkLatency, NodeUsage, Tables};
-use node::atomic_files::off_loop;
 use node::corosync::query;
 use tokio::time::Instant;
 

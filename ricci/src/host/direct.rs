@@ -4,15 +4,15 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use machine::atomic_files;
+use machine::process::capture;
+use machine::process::detach::{self, Start};
 use management::wire::api::DaemonState;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Daemon, HostError, reboot};
-use crate::host::detach::{self, Start};
 use crate::host::log::last_lines;
 use crate::options::Options;
-use node::atomic_files;
-use node::process::capture;
 
 /// corosync responds to its tool about a second after its start.
 const READY_WAIT: Duration = Duration::from_secs(30);

@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use commands::cluster::logs;
+use machine::atomic_files;
 use management::formats::masking::Mask;
 use management::wire::api::LogLine;
 use management::wire::logs::{JournalRecord, LogEntry, LogLevel, LogQuery, NodeLog, Selection};
@@ -18,8 +20,6 @@ use tracing_subscriber::fmt::MakeWriter;
 use super::Host;
 use crate::clock::now_ms;
 use crate::http::problem::ApiError;
-use commands::cluster::logs;
-use node::atomic_files;
 
 /// Maximum lines per response.
 pub(crate) const LINES_MAX: usize = 2000;

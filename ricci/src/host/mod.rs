@@ -3,7 +3,6 @@
 //!
 //! The other files of this folder read the logs of these daemons, and run programs for the steps of procedures.
 
-pub(crate) mod detach;
 mod direct;
 pub(crate) mod log;
 pub(crate) mod programs;
@@ -13,12 +12,12 @@ mod systemd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use machine::atomic_files::{FileError, FileIdentity};
+use machine::process::{ProcessError, capture};
 use management::wire::api::DaemonState;
 
 use super::options::{InitChoice, Options};
 use direct::DirectInit;
-use node::atomic_files::{FileError, FileIdentity};
-use node::process::{ProcessError, capture};
 use systemd::Systemd;
 
 /// The cluster daemons of a node, in start order.

@@ -5,16 +5,16 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use machine::atomic_files::FileError;
+use machine::process::{ProgramOutput, Run, capture};
+use machine::systemd::{Bus, BusError, Server, unit_of_script};
 use management::wire::servers::Program;
 use model::agents::mapping::unit_name;
 use model::sentence;
-use rgmanager::resources::systemd::{Bus, BusError, Server, unit_of_script};
+use node::folders::mount_points;
+use rgmanager::resources::without_cluster;
 
 use crate::http::problem::ApiError;
-use node::atomic_files::FileError;
-use node::folders::mount_points;
-use node::process::{ProgramOutput, Run, capture};
-use rgmanager::resources::without_cluster;
 
 /// For queries.
 const QUERY_WAIT: Duration = Duration::from_secs(10);

@@ -3,15 +3,15 @@
 use std::path::Path;
 use std::time::Duration;
 
+use machine::process::capture;
 use rustix::system::RebootCommand;
 
 use super::HostError;
-use node::process::capture;
 
 /// Runs `program` if given. Otherwise syncs the disks and reboots through the kernel.
 pub(crate) async fn reboot(program: Option<&Path>) -> Result<(), HostError> {
     let Some(program) = program else {
-        node::atomic_files::off_loop(rustix::fs::sync).await;
+        machine::atomic_files::off_loop(rustix::fs::sync).await;
         return rustix::system::reboot(RebootCommand::Restart).map_err(|error| HostError::Reboot(error.into()));
     };
     let ended = capture(program, &[], Duration::from_secs(30)).await?;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use machine::process::{ProgramOutput, capture};
 use management::wire::api::DaemonState;
 
 use super::{Daemon, HostError};
-use node::process::{ProgramOutput, capture};
 
 const SYSTEMCTL: &str = "/usr/bin/systemctl";
 const QDEVICE: &str = "corosync-qdevice.service";

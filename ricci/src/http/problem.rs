@@ -4,17 +4,17 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use machine::atomic_files::FileError;
+use machine::process::ProcessError;
 use management::wire::api::{Problem, ProblemCode};
 use model::conf::finding::{Finding, Severity};
 use model::sentence;
 use model::sentence::Text;
 use model::status::Refusal;
+use node::agents::catalogue::CatalogueError;
 
 use crate::auth::pins::PinError;
 use crate::control_socket::SocketError;
-use node::agents::catalogue::CatalogueError;
-use node::atomic_files::FileError;
-use node::process::ProcessError;
 
 /// An error response.
 #[derive(Debug)]

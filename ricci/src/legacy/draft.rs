@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 
 use commands::cluster::stored_conf;
+use machine::atomic_files;
 use management::wire::api::PutConf;
 use model::conf::check::is_unfinished;
 use model::conf::{Finding, Severity, load};
@@ -14,7 +15,6 @@ use super::call::FunctionError;
 use crate::app::App;
 use crate::cluster::conf;
 use crate::control_socket::LISTEN_POLL;
-use node::atomic_files;
 
 /// It may hold fence device passwords.
 const FILE_MODE: u32 = 0o600;

@@ -12,8 +12,10 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use machine::atomic_files;
 use management::wire::api::CorosyncKey;
 use model::conf::load_view;
+use node::fingerprint::{Fingerprint, sha256_hex};
 use serde::{Deserialize, Serialize};
 
 use super::call::FunctionError;
@@ -24,8 +26,6 @@ use crate::cluster::{conf, corosync_key};
 use crate::control_socket::LISTEN_POLL;
 use crate::host::Daemon;
 use crate::leave;
-use node::atomic_files;
-use node::fingerprint::{Fingerprint, sha256_hex};
 
 const FILE_MODE: u32 = 0o600;
 /// The key size of `corosync-keygen`.

@@ -29,7 +29,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use machine::atomic_files;
 use management::wire::api::{PairRequest, ProblemCode};
+use node::fingerprint::Fingerprint;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -41,8 +43,6 @@ use self::xml::Element;
 use super::app::App;
 use crate::cluster::conf;
 use crate::managers::pairing;
-use node::atomic_files;
-use node::fingerprint::Fingerprint;
 
 /// Maximum concurrent sessions, as in RHEL 6.
 const CLIENTS_MAX: usize = 10;

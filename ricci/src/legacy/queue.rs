@@ -5,9 +5,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use machine::atomic_files::{self, FileError};
+
 use super::report;
 use super::xml::{self, Element};
-use node::atomic_files::{self, FileError};
 
 /// Batches can contain configurations with passwords.
 const FILE_MODE: u32 = 0o600;

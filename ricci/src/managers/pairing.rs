@@ -4,15 +4,15 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
+use machine::atomic_files;
 use management::wire::api::{PairRequest, ProblemCode};
+use model::sentence;
+use node::fingerprint::Fingerprint;
 
 use crate::app::App;
 use crate::auth::pam::{self, PasswordResult};
 use crate::clock::now_ms;
 use crate::http::problem::ApiError;
-use model::sentence;
-use node::atomic_files;
-use node::fingerprint::Fingerprint;
 
 /// Maximum length of a manager's label.
 const LABEL_MAX: usize = 100;

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Extension, State};
+use machine::atomic_files::off_loop;
+use machine::packages::distribution;
 use management::setup::databases::{Contents, CopyFacts, CopyQuery, InstalledServer};
 use management::wire::api::StorageStepResult;
 use management::wire::servers::{Server, Setup};
 use model::agents::programs::Platform;
 use model::sentence;
-use node::atomic_files::off_loop;
 use node::databases::{self, mariadb, postgresql, redis};
-use node::distribution;
 
 use super::{disk, network_of, package, stop};
 use crate::app::App;

@@ -7,9 +7,10 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::join_all;
+use machine::atomic_files::off_loop;
+use machine::packages::package_files;
+use machine::systemd::Server;
 use management::wire::servers::DataDirectory;
-use node::atomic_files::off_loop;
-use rgmanager::resources::systemd::{Server, package_files};
 
 use super::config::entries;
 use super::disk;
@@ -70,7 +71,7 @@ pub(super) async fn in_use(server: &Server) -> Vec<String> {
     off_loop(move || {
         let working: Vec<PathBuf> =
             processes.iter().flat_map(|pid| fs::read_link(format!("/proc/{pid}/cwd"))).collect();
-        let mut written: Vec<PathBuf> = processes.iter().copied().flat_map(node::open_files::written_by).collect();
+        let mut written: Vec<PathBuf> = processes.iter().copied().flat_map(machine::open_files::written_by).collect();
         written.retain(|file| file.extension().is_none_or(|ending| ending != "log") && file.is_file());
         written.sort_by_key(|file| !working.iter().any(|it| folder_of(it) == folder_of(file)));
         // Elsewhere, the working directory usually has the program.

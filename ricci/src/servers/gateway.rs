@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use machine::process::capture;
 use model::conf::services::addresses::is_in_subnet;
-use node::process::capture;
 
 const ROUTES_WAIT: Duration = Duration::from_secs(3);
 const PING_WAIT: Duration = Duration::from_millis(500);
@@ -21,7 +21,7 @@ pub(super) async fn answering(entered: Option<IpAddr>, address: IpAddr, network:
         }
     };
     for _ in 0..PINGS {
-        if matches!(tokio::time::timeout(PING_WAIT, rgmanager::ping(gateway, 0)).await, Ok(Ok(()))) {
+        if matches!(tokio::time::timeout(PING_WAIT, machine::ping::ping(gateway, 0)).await, Ok(Ok(()))) {
             return Some(gateway);
         }
     }

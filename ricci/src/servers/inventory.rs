@@ -5,9 +5,9 @@ use std::fs::Metadata;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use machine::atomic_files::off_loop;
+use machine::systemd::{is_needed_by_node, unit_of_script};
 use management::wire::servers::Inventory;
-use node::atomic_files::off_loop;
-use rgmanager::resources::systemd::{is_needed_by_node, unit_of_script};
 
 const UNIT_FOLDERS: [&str; 4] =
     ["etc/systemd/system", "run/systemd/generator", "usr/local/lib/systemd/system", "usr/lib/systemd/system"];

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
+use machine::systemd::Server;
 use management::wire::servers::Listener;
-use rgmanager::resources::systemd::Server;
 
 use super::config;
 use crate::host::programs::{output, server};

@@ -114,7 +114,7 @@ pub(super) async fn configure(setup: &Setup) -> Result<Option<PathBuf>, ApiError
     let Some(address) = setup.listen.filter(|address| !config::covers(&present, *address)) else { return Ok(None) };
     let file = folder().join("zz-cluster.cnf");
     let text = format!("# Written by ricci.\n[mysqld]\nskip-networking = 0\nbind-address = {address}\n");
-    node::atomic_files::write_atomic(&file, text.as_bytes(), 0o644)?;
+    machine::atomic_files::write_atomic(&file, text.as_bytes(), 0o644)?;
     Ok(Some(file))
 }
 

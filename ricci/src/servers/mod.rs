@@ -63,7 +63,7 @@ fn packaging(server: Server) -> (&'static [&'static str], [&'static str; 2]) {
 
 fn package(server: Server) -> Option<String> {
     let (_, [debian, enterprise]) = packaging(server);
-    match node::distribution::platform() {
+    match machine::packages::distribution::platform() {
         Platform::Debian => Some(debian.to_owned()),
         Platform::EnterpriseLinux9 | Platform::EnterpriseLinux10 => Some(enterprise.to_owned()),
         Platform::Unknown => None,

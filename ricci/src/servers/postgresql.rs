@@ -59,7 +59,7 @@ pub(crate) async fn program(wanted: Option<&str>) -> Result<Option<Program>, Api
 /// Keeps Debian's main unit from starting the instance.
 pub(super) async fn start_manually(unit: &str) -> Result<(), ApiError> {
     let Some((_, instance)) = debian_instances().into_iter().find(|(own, _)| own == unit) else { return Ok(()) };
-    node::atomic_files::write_atomic(
+    machine::atomic_files::write_atomic(
         &instance.folder.join("start.conf"),
         b"# The cluster starts it.\nmanual\n",
         0o644,

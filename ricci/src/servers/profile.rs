@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use futures_util::future::join_all;
+use machine::systemd::{Bus, Server, is_needed_by_node};
 use management::wire::servers::{DataDirectory, Port, PortAnswer, Profile};
 use model::conf::services::client_checks::CheckKind;
 use rgmanager::passes_client_check;
-use rgmanager::resources::systemd::{Bus, Server, is_needed_by_node};
 
 use super::data_folders;
 use super::listeners::Socket;

@@ -121,7 +121,7 @@ pub(super) async fn settings(unit: &str) -> Result<Settings, ApiError> {
 
 pub(super) async fn prepare_data(unit: &str) -> Result<(), ApiError> {
     let config = Config::of(unit).await?;
-    node::atomic_files::off_loop(move || config.keep_snapshot()).await
+    machine::atomic_files::off_loop(move || config.keep_snapshot()).await
 }
 
 pub(super) async fn configure(unit: &str, setup: &Setup, account: Option<&Credentials>) -> Result<PathBuf, ApiError> {

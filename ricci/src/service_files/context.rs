@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use machine::atomic_files::{FileIdentity, off_loop};
 use model::conf::services::service_files::{FileSet, objection};
 use model::conf::types::Conf;
 use model::control_socket::{Reply, SocketRequest};
@@ -12,7 +13,6 @@ use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::{Sentence, Text};
 use model::status::{ClusterStatus, ServiceStatus};
-use node::atomic_files::{FileIdentity, off_loop};
 use node::corosync::addresses::Addresses;
 use rgmanager::service_files::Result;
 use rgmanager::service_files::edits::Edits;

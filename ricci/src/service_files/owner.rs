@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use commands::terminal::clock;
 use futures_util::future::join_all;
+use machine::packages;
 use management::wire::service_files::{file_list, file_names, sync_command};
 use model::conf::services::service_files::write_paths;
 use model::ids::NodeName;
 use model::rhel6_text::shell_word;
 use model::sentence;
 use model::sentence::Sentence;
-use rgmanager::resources::systemd;
 use rgmanager::service_files::Result;
 use rgmanager::service_files::edits::Edits;
 use rgmanager::service_files::replica::{Replica, UnappliedVersion};
@@ -153,7 +153,7 @@ fn obstacle(ctx: &Context, occasion: ScanTrigger) -> Option<Sentence> {
     match own.filter(|service| service.is_served() || occasion == ScanTrigger::Move) {
         None => Some(sentence!("the service does not serve its clients there")),
         Some(service) if service.frozen => Some(sentence!("the service is frozen")),
-        Some(_) => systemd::is_dpkg_working().then(|| sentence!("packages are being installed")),
+        Some(_) => packages::is_working().then(|| sentence!("packages are being installed")),
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use machine::atomic_files::off_loop;
 use management::wire::service_files::file_list;
 use model::conf::services::service_files::{FileSet, is_within};
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::Sentence;
-use node::atomic_files::off_loop;
 use rgmanager::service_files::program_roots::ProgramRoots;
 use rgmanager::service_files::programs::ProgramListing;
 use rgmanager::service_files::{Result, proposal};

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, SystemTime};
 
+use machine::systemd::{self, LoadTimes, Reloads};
 use management::wire::service_files::{Programs, file_names, sync_command};
 use model::ids::NodeName;
 use model::rhel6_text::shell_word;
 use model::sentence;
 use model::sentence::Sentence;
-use rgmanager::resources::systemd::{self, LoadTimes, Reloads};
 use rgmanager::service_files::Result;
 use rgmanager::service_files::served::{self, ServedVersion, Usage};
 use rgmanager::service_files::version::Version;

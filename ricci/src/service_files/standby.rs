@@ -6,15 +6,14 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use commands::terminal::clock;
+use machine::atomic_files::off_loop;
+use machine::packages::{self, Packages};
 use management::wire::service_files::{file_list, sync_command};
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::{Sentence, Text};
-use node::atomic_files::off_loop;
-use rgmanager::resources::systemd;
 use rgmanager::service_files::Result;
 use rgmanager::service_files::change::interrupted;
-use rgmanager::service_files::packages::Packages;
 use rgmanager::service_files::replica::{IncomingVersion, Replica};
 use rgmanager::service_files::rules::Conflict;
 use rgmanager::service_files::version::Version;
@@ -205,7 +204,7 @@ async fn upgrade(owner: &NodeName, offer: &Offer, paths: &[String]) -> Option<Se
     if paths.is_empty() {
         return None;
     }
-    if systemd::is_dpkg_working() {
+    if packages::is_working() {
         return Some(sentence!("packages are being installed"));
     }
     let packages = off_loop(Packages::read).await;

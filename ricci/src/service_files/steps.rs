@@ -80,7 +80,7 @@ async fn differences(app: &Arc<App>, query: CompareFiles) -> Result<FileDifferen
         replaced.retain(|path| files.covers(path));
         let is_allowed = ctx.allows();
         let linked =
-            Vec::from_iter(node::atomic_files::off_loop(move || proposal::linked(&files, &tree, is_allowed)).await);
+            Vec::from_iter(machine::atomic_files::off_loop(move || proposal::linked(&files, &tree, is_allowed)).await);
         return Ok(FileDifferences { missing, linked, replaced, edited, is_review_lost, ..FileDifferences::default() });
     };
     require_member(ctx, &node)?;

@@ -6,10 +6,10 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+use machine::atomic_files::off_loop;
 use rustix::fs::OFlags;
 
 use super::run;
-use node::atomic_files::off_loop;
 
 /// The devices that the kernel holds, and the loop devices and processes that write to them.
 ///

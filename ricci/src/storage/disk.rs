@@ -3,6 +3,7 @@
 use std::io::Write as _;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 
+use machine::atomic_files::off_loop;
 use management::setup::folders::Contents;
 use management::setup::storage::{FileSystem, sbd};
 use management::wire::api::ProblemCode;
@@ -13,7 +14,6 @@ use tokio::io::AsyncReadExt as _;
 use super::facts::{self, LocalDisk};
 use super::{claims, end_of, failure, refused, run};
 use crate::http::problem::ApiError;
-use node::atomic_files::off_loop;
 
 /// The superblocks of all common file systems begin within this part of a device.
 const SIGNATURES_BYTES: usize = 1 << 20;

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use machine::atomic_files;
 use management::setup::folders;
 use management::setup::storage::FileSystem;
 use management::setup::storage::drbd::{self, Condition, Definition, Resource};
@@ -11,7 +12,6 @@ use model::sentence::Sentence;
 use super::{created, disk, end_of, facts, failure, is_installed, refused, run};
 use crate::app::App;
 use crate::http::problem::ApiError;
-use node::atomic_files;
 
 pub(super) const FOLDER: &str = node::folders::DEFINITIONS;
 /// What drbdmeta says about a disk without metadata.

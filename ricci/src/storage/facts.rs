@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use machine::atomic_files::off_loop;
+use machine::process::capture;
 use management::setup::storage::{Disk, Volume, VolumeGroup, sbd};
 use serde::{Deserialize, Deserializer};
 
 use super::{devices_file, run};
 use crate::http::problem::ApiError;
-use node::atomic_files::off_loop;
-use node::process::capture;
 
 /// Without NAME, lsblk prints a flat list, in which no disk has users.
 const COLUMNS: &str = "NAME,PATH,TYPE,SIZE,WWN,SERIAL,MODEL,FSTYPE,LABEL,PTTYPE,MOUNTPOINTS";

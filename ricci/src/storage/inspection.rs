@@ -4,6 +4,8 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use machine::atomic_files::off_loop;
+use machine::systemd;
 use management::setup::storage::{Inspection, InspectionRequest, MountPoint};
 use model::control_socket::{Reply, SocketRequest};
 use model::ids::Time;
@@ -13,8 +15,6 @@ use super::{claims, disk, end_of, multipath, run};
 use crate::app::App;
 use crate::clock::now_ms;
 use crate::http::problem::ApiError;
-use node::atomic_files::off_loop;
-use rgmanager::resources::systemd;
 
 const STATUS_WAIT: std::time::Duration = std::time::Duration::from_secs(5);
 /// How fstab(5) names a device, and where udev links such names.

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use machine::atomic_files::{self, FileError};
 use management::setup::storage::Session;
 use model::sentence;
 use model::sentence::Sentence;
 
 use super::{INITIATOR, multipath, portals, refused, report, run};
 use crate::http::problem::ApiError;
-use node::atomic_files::{self, FileError};
 
 /// Where distributions store open-iscsi's target records.
 const RECORDS: [&str; 2] = ["/etc/iscsi/nodes", "/var/lib/iscsi/nodes"];

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use machine::atomic_files;
 use management::setup::storage::{FileSystem, size_text};
 use model::sentence;
 use model::sentence::Sentence;
 
 use super::{devices_file, disk, facts, is_installed, locks, refused, run};
 use crate::http::problem::ApiError;
-use node::atomic_files;
 
 const LVM_CONF: &str = "/etc/lvm/lvm.conf";
 

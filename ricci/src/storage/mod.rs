@@ -23,6 +23,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use machine::process::{ProgramOutput, capture};
 use management::setup::storage::{FileSystem, NodeStorage, Step, StepRequest};
 use management::wire::api::StorageStepResult;
 use model::sentence;
@@ -32,7 +33,6 @@ use self::lvm::Format;
 use super::app::App;
 use crate::cluster::conf;
 use crate::http::problem::ApiError;
-use node::process::{ProgramOutput, capture};
 
 pub(super) use claims::{users, writers};
 pub(super) use disk::{has_damaged_ext4, is_empty, make_local_file_system};

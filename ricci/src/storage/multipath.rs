@@ -43,7 +43,7 @@ pub(super) fn paths(block: &Path) -> Vec<PathBuf> {
 pub(super) async fn combine(blocks: &[PathBuf]) -> Result<(), ApiError> {
     if !is_running().await {
         let node = facts::hostname().as_str().into();
-        let advice = multipath_advice(node::distribution::platform(), is_installed("multipathd"), &node);
+        let advice = multipath_advice(machine::packages::distribution::platform(), is_installed("multipathd"), &node);
         return Err(refused(&sentence!("A second path to a disk needs multipath. {advice}", advice)));
     }
     let without_map = blocks.iter().filter(|block| paths(block).iter().all(|path| map_of(path).is_none()));

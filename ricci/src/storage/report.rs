@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use machine::atomic_files::{self, off_loop};
 use management::setup::storage::{NodeStorage, Session};
-use node::atomic_files::{self, off_loop};
 use node::corosync::query;
 use node::lock_managers;
 
@@ -59,7 +59,7 @@ pub(super) async fn read() -> Result<NodeStorage, ApiError> {
         locks: off_loop(lock_managers::read).await,
         drbd_problem: drbd.as_ref().err().cloned(),
         drbd: drbd.unwrap_or_default(),
-        platform: node::distribution::platform(),
+        platform: machine::packages::distribution::platform(),
         multipath_running: Some(multipath::is_running().await),
         unlisted_groups: groups.unlisted,
         unused_folders: BTreeMap::new(),

@@ -2,15 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
+use machine::atomic_files::{self, off_loop};
 use management::setup::storage::sbd::{self, NodeSbd, SbdDisk};
 use model::sentence;
 use model::sentence::Sentence;
+use node::fencing;
 
 use super::facts::{LocalDisk, has_header};
 use super::{claims, disk, end_of, inspection, is_installed, refused, run};
 use crate::http::problem::ApiError;
-use node::atomic_files::{self, off_loop};
-use node::fencing;
 
 /// Replaces the unit of the package, which stops with corosync: a node that has lost corosync may still run services.
 const UNIT: &str = "/etc/systemd/system/sbd.service";

@@ -7,11 +7,11 @@ use std::path::Path;
 
 use imports::heartbeat::HeartbeatFiles;
 use imports::{BYTES_MAX, decode};
+use machine::atomic_files::{self, off_loop};
 use management::wire::api::ProblemCode;
+use model::sentence;
 
 use crate::http::problem::ApiError;
-use model::sentence;
-use node::atomic_files::{self, off_loop};
 
 /// Installation prefixes of packages and of builds from source.
 const PREFIXES: [&str; 2] = ["/", "/usr/local"];

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use imports::pacemaker::{PacemakerFiles, ping_resources};
 use imports::take_over::{PacemakerForecast, PacemakerStatus, agent_attributes};
+use machine::atomic_files;
 use model::attributes::{AttributeChange, Attributes};
 use model::conf::cluster::corosync;
-use node::atomic_files;
 use tokio::time::{Instant, sleep};
 
 use crate::host::programs::{output, query, run};

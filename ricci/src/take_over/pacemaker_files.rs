@@ -6,10 +6,10 @@ use std::path::Path;
 
 use imports::decode;
 use imports::pacemaker::{PacemakerFiles, without_status};
+use machine::atomic_files::{self, off_loop};
 use management::wire::api::ProblemCode;
 use model::conf::BYTES_MAX;
 use model::sentence;
-use node::atomic_files::{self, off_loop};
 
 use crate::http::problem::ApiError;
 

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use machine::atomic_files::{self, FileError};
 use model::attributes::Attributes;
-use node::atomic_files::{self, FileError};
 use rgmanager::conf::store;
 
 use crate::app::App;

@@ -20,7 +20,7 @@ fn revocation_of(manager: &Manager) -> Attributes {
 
 fn save_intents(node: &Node, text: &str) {
     std::fs::create_dir_all(node.path("cluster")).unwrap();
-    node::atomic_files::write_atomic(&node.path("cluster/intents.json"), text.as_bytes(), 0o600).unwrap();
+    machine::atomic_files::write_atomic(&node.path("cluster/intents.json"), text.as_bytes(), 0o600).unwrap();
 }
 
 async fn wait_until_revoked(node: &Node, manager: &Manager) {

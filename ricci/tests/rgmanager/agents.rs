@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use engine::{Operation, RunId};
+use machine::cgroup::Cgroups;
 use model::ids::{ResourceName, ServiceName};
 use node::secrets::Secrets;
-use rgmanager::machine::cgroup::Cgroups;
 use rgmanager::resources::agents::Runs;
 use rgmanager::resources::orphaned_agents;
 use rgmanager::resources::paths::SystemPaths;
@@ -492,7 +492,7 @@ async fn a_unit_that_somebody_restarts_has_not_failed() {
     stage.runs.start(unit(Operation::Monitor));
     let asked = stage.path("asked");
     until("asked again", || std::fs::read_to_string(&asked).is_ok_and(|asked| asked.lines().count() > 6)).await;
-    node::atomic_files::write_atomic(&state, b"ActiveState=active\n", 0o644).unwrap();
+    machine::atomic_files::write_atomic(&state, b"ActiveState=active\n", 0o644).unwrap();
     assert_eq!(stage.result().await.code, Some(0));
 }
 

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use machine::cgroup::Cgroups;
 use model::conf::cluster::corosync::{RenderOptions, render_corosync_conf};
 use model::control_socket::{PutConfResult, Reply, SocketRequest};
 use model::ids::{NodeName, RequestId, ServiceName};
@@ -24,7 +25,6 @@ use model::rhel6_text::{ResultCode, ServiceState};
 use model::status::failure_watch::Source;
 use model::status::{Answer, ClusterStatus, Command as Verb, Outcome, Phase, Request, ServiceStatus};
 use node::corosync::{Corosync, Event};
-use rgmanager::machine::cgroup::Cgroups;
 
 const INSIDE: &str = "RICCI_TEST_INSIDE_NAMESPACES";
 const SOCKET: &str = "/run/cluster/rgmanager.sk";

@@ -113,7 +113,7 @@ pub const PARSERS: [Parser; 21] = [
         large: lines::large_output,
         sources: &[
             "ricci/src/host/log.rs",
-            "ricci/rgmanager/src/resources/systemd/unit.rs",
+            "ricci/machine/src/systemd/unit.rs",
             "ricci/rgmanager/src/resources/kernel_events",
         ],
     },

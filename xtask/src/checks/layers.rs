@@ -62,7 +62,7 @@ const LUCI: LayeredCrate = LayeredCrate {
 };
 
 /// The crates of the product.
-const CRATES: [&str; 15] = [
+const CRATES: [&str; 16] = [
     "shared/model",
     "shared/calls",
     "shared/client",
@@ -72,6 +72,7 @@ const CRATES: [&str; 15] = [
     "shared/pam",
     "engine",
     "ricci",
+    "ricci/machine",
     "ricci/node",
     "ricci/rgmanager",
     "ricci/commands",

@@ -31,8 +31,13 @@ const TABLE: &[(&str, &[&str], &[&str])] = &[
     ("pinning", &[], &["tokio", "axum", "sqlx", "reqwest"]),
     ("journal", &[], &["tokio", "axum", "sqlx", "reqwest"]),
     ("release", &[], &[]),
-    ("node", &["model", "journal", "management", "pinning"], &["axum", "sqlx", "askama"]),
-    ("rgmanager", &["model", "management", "pinning", "engine", "node"], &["axum", "sqlx", "askama", "reqwest"]),
+    ("machine", &["model"], &["axum", "sqlx", "askama", "reqwest"]),
+    ("node", &["model", "journal", "management", "pinning", "machine"], &["axum", "sqlx", "askama"]),
+    (
+        "rgmanager",
+        &["model", "management", "pinning", "engine", "machine", "node"],
+        &["axum", "sqlx", "askama", "reqwest"],
+    ),
     (
         "commands",
         &[
@@ -45,6 +50,7 @@ const TABLE: &[(&str, &[&str], &[&str])] = &[
             "pinning",
             "release",
             "engine",
+            "machine",
             "node",
             "rgmanager",
         ],
@@ -63,6 +69,7 @@ const TABLE: &[(&str, &[&str], &[&str])] = &[
             "release",
             "engine",
             "pam",
+            "machine",
             "node",
             "rgmanager",
             "commands",

@@ -10,8 +10,8 @@ use std::path::Path;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use machine::atomic_files::off_loop;
 use management::wire::api::{RicciInfo, path};
-use node::atomic_files::off_loop;
 use node::corosync::addresses;
 use node::fingerprint::{Fingerprint, sha256_hex};
 use pinning::Trust;

@@ -4,7 +4,7 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use node::atomic_files::{self, FileError};
+use machine::atomic_files::{self, FileError};
 use node::fingerprint::{Fingerprint, sha256_hex};
 
 /// For the proofs of the corosync key in a login.

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use machine::atomic_files::{self, FileError};
 use management::setup::applications::project::{MANAGED, Project};
 use model::conf::services::compose::{Application, Images, write_images};
 use serde::{Deserialize, Serialize};
 
 use crate::applications::docker::Container;
-use crate::atomic_files::{self, FileError};
 
 const NOTES: &str = "/run/cluster/compose";
 

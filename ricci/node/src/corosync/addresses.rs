@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use crate::atomic_files;
+use machine::atomic_files;
 
 /// How long to wait for DNS if the name has a known address.
 const KNOWN_LIMIT: Duration = Duration::from_secs(2);

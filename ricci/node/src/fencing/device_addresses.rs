@@ -4,9 +4,9 @@
 
 use std::path::{Path, PathBuf};
 
+use machine::atomic_files;
 use model::conf::types::Conf;
 
-use crate::atomic_files;
 use crate::corosync::addresses::{Addresses, Resolver, system_resolver};
 
 /// The parameter for a device's address, and its older name.

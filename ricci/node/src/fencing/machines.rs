@@ -4,10 +4,9 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, TcpStream};
 use std::time::Duration;
 
+use machine::atomic_files::off_loop;
+use machine::process::capture;
 use management::wire::api::PORT;
-
-use crate::atomic_files::off_loop;
-use crate::process::capture;
 
 /// A machine in the cluster's network answers within this time.
 const LIMIT: Duration = Duration::from_millis(300);

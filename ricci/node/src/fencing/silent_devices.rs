@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 pub use management::health::diagnosis::facts::SilentDevice;
 
-use crate::atomic_files::{self, FileError};
+use machine::atomic_files::{self, FileError};
 
 fn path(socket: &Path) -> PathBuf {
     socket.with_file_name("silent-devices.json")

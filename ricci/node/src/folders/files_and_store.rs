@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use machine::atomic_files::{self, FileError, off_loop};
+use machine::process::capture;
 use management::setup::storage::drbd;
 use model::conf::services::compose::{VOLUMES, store_beside};
 
-use crate::atomic_files::{self, FileError, off_loop};
 use crate::folders::mount_points::{self, is_mounted};
-use crate::process::capture;
 
 /// In the root of the file system.
 pub const FILES: &str = ".cluster-files";

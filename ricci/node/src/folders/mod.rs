@@ -10,14 +10,13 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::time::Duration;
 
+use machine::atomic_files::off_loop;
+use machine::process::capture;
 use management::setup::folders::contents::SUPERBLOCK;
 use management::setup::folders::{Contents, DataState, Space, find, mountpoint_of};
 use management::setup::storage::drbd::is_name;
 use model::conf::types::Conf;
 use rustix::fs::OFlags;
-
-use crate::atomic_files::off_loop;
-use crate::process::capture;
 
 pub const DEFINITIONS: &str = "/etc/drbd.d";
 /// The largest sector, to which direct I/O is aligned.

@@ -7,11 +7,10 @@ use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use machine::atomic_files::{self, FileError, off_loop};
+use machine::process::capture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
-
-use crate::atomic_files::{self, FileError, off_loop};
-use crate::process::capture;
 
 pub const RECORDS: &str = "/var/lib/cluster/mount-points";
 /// The types that all nodes can mount at once.

@@ -4,6 +4,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use machine::atomic_files::off_loop;
 use management::setup::balancer::{TABLE, read_table, without_server};
 use model::agents::mapping;
 use model::conf::services::start_order::start_order;
@@ -11,7 +12,6 @@ use model::conf::types::Conf;
 use model::ids::ServiceName;
 use model::sentence;
 use model::status::{Alarm, AlarmKind};
-use node::atomic_files::off_loop;
 use tokio::sync::watch;
 
 use super::{AlarmReport, AlarmSource, Context};

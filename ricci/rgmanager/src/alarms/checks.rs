@@ -4,13 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use machine::atomic_files::off_loop;
 use model::agents::sbd::SbdUse;
 use model::conf::cluster::network_work;
 use model::conf::types::Conf;
 use model::ids::{NodeId, Time};
 use model::sentence;
 use model::status::{Alarm, AlarmKind};
-use node::atomic_files::off_loop;
 use node::corosync::RuntimeConf;
 use node::fencing::sbd;
 use node::other_managers::{self, Manager};

@@ -5,7 +5,7 @@ use model::status::{Alarm, AlarmKind};
 use tokio::sync::watch;
 
 use super::{AlarmReport, AlarmSource, Context};
-use crate::resources::systemd::drop_ins::Faults;
+use crate::resources::units::drop_ins::Faults;
 
 /// A systemd that hangs is a fault of every server. Other alarms of the node must find room.
 const ALARMS_MAX: usize = 5;

@@ -9,6 +9,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use machine::netlink::{self, OwnAddress};
+use machine::systemd::{Bus, Server, path_of};
 use model::agents::servers::{self, ConfiguredServer};
 use model::conf::services::{overlap, start_order};
 use model::conf::types::{Conf, Service};
@@ -20,11 +22,9 @@ use node::corosync::addresses::Addresses;
 use tokio::sync::{broadcast, mpsc, watch};
 
 use super::AlarmReport;
-use crate::machine::netlink::{self, OwnAddress};
 use crate::options::Options;
 use crate::resources::address;
 use crate::resources::kernel_events::{self, NodeChange};
-use crate::resources::systemd::{Bus, Server, path_of};
 
 /// How long the alarm for a removed address lasts, so that operators and monitoring see it.
 const REMOVED_SHOWN_MS: u64 = 60_000;

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use machine::links;
+use machine::netlink::Link;
 use model::ids::{NodeId, NodeName, Time};
 use model::rhel6_text::shell_word;
 use model::sentence;
 use model::sentence::Sentence;
 use model::status::{Alarm, AlarmKind};
 use node::corosync::query::NodeLinks;
-
-use crate::machine::links;
-use crate::machine::netlink::Link;
 
 /// The links of a node that starts or fails do not change at the same moment.
 const DOWN_MS: u64 = 10_000;

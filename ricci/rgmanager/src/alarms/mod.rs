@@ -32,11 +32,11 @@ pub(super) use self::checks::{check_sbd, is_of_sbd, other_manager};
 use self::duplicates::Duplicates;
 pub(super) use self::evacuation::Evacuation;
 pub(super) use self::links::DeadLinks;
-use super::machine::clock::Clock;
 use super::membership::leaving;
 use super::options::Options;
 use super::resources::kernel_events::NodeChange;
-use super::resources::systemd::Servers;
+use crate::resources::units::Servers;
+use machine::clock::Clock;
 
 /// Reports that wait for the driver. A full channel delays only the sender.
 const REPORTS_MAX: usize = 16;

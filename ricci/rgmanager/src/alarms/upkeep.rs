@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use machine::systemd::{self, Bus, Server};
 use model::agents::servers::units_of;
 use model::conf::services::client_checks::CheckKind;
 use model::conf::types::{Conf, Service};
@@ -18,7 +19,6 @@ use tokio::sync::{mpsc, watch};
 use super::{AlarmReport, AlarmSource};
 use crate::client_checks::tls::served_certificate;
 use crate::control::status_stream::Feed;
-use crate::resources::systemd::{self, Bus, Server};
 
 /// For a service that names a timer, or has an alarm.
 const EVERY: Duration = Duration::from_secs(15);

@@ -38,7 +38,7 @@ pub use self::protocols::passes_client_check;
 pub(super) use self::protocols::{MysqlSession, http, read_answer, tls};
 use self::tracker::{CheckAssignment, CheckReport, Phase, Role};
 use self::verdict::{NodeReport, Situation};
-use crate::machine::clock::Clock;
+use machine::clock::Clock;
 
 /// Messages that wait for the next task. A full channel delays only the sender.
 const QUEUE_MAX: usize = 256;

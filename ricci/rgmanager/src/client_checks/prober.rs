@@ -3,11 +3,12 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use machine::atomic_files::off_loop;
+use machine::clock::Clock;
 use model::conf::secrets::sealed::referred;
 use model::conf::services::client_checks::CheckKind;
 use model::ids::Time;
 use model::sentence;
-use node::atomic_files::off_loop;
 use node::secrets::Secrets;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::sleep_until;
@@ -15,7 +16,6 @@ use tokio::time::sleep_until;
 use super::Key;
 use super::protocols::{FaultKind, Request, RequestFault, SaltedPassword};
 use super::tracker::{CheckAssignment, CheckReport, Phase, QUICK_MS, Role, Sample, Tracker};
-use crate::machine::clock::Clock;
 
 /// Requests of a node that can wait for an answer at the same time.
 const OPEN_MAX: usize = 1_000;

@@ -10,6 +10,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use machine::packages::distribution;
+use machine::process::{self, Program, Termination, essentials};
+use machine::systemd;
 use management::formats::quotes;
 use model::agents::metadata::{self, AgentClass, AgentSchema};
 use model::agents::servers;
@@ -18,18 +21,15 @@ use model::conf::agent_validation::{Question, ValidationOutcome, findings, place
 use model::conf::finding::{ConfLocation, Finding, Severity};
 use model::sentence;
 use model::sentence::Sentence;
+use node::agents::guests::choose_definition;
+use node::secrets::{ResolvedArguments, Secrets};
 use tokio::sync::{OnceCell, Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::fencing::watchdog;
+use crate::resources::crm_tools;
 use crate::resources::output::masking::mask;
-use crate::resources::run::essentials;
-use crate::resources::{crm_tools, systemd};
-use node::agents::guests::choose_definition;
-use node::distribution;
-use node::process::{self, Program, Termination};
-use node::secrets::{ResolvedArguments, Secrets};
 
 /// Timeout for one metadata query or one validation. They normally take 0.1 s, and a user is waiting.
 const AGENT_DEADLINE: Duration = Duration::from_secs(4);

@@ -14,7 +14,7 @@ pub(super) async fn request(address: IpAddr) -> io::Result<()> {
         Ok(status) if status.success() => Ok(()),
         Ok(_) => Err(io::ErrorKind::HostUnreachable.into()),
         Err(error) => {
-            let text = format!("cannot run arping ({error}). {}", node::distribution::advice("arping"));
+            let text = format!("cannot run arping ({error}). {}", machine::packages::distribution::advice("arping"));
             Err(io::Error::new(io::ErrorKind::Unsupported, text))
         }
     }

@@ -3,10 +3,8 @@
 use std::io;
 use std::time::Duration;
 
-use node::process::{self, Program, Termination};
+use machine::process::{self, Program, SEARCH_PATH, Termination};
 use tokio_util::sync::CancellationToken;
-
-use crate::resources::run::SEARCH_PATH;
 
 /// Runs `$1` as the user `$2`, as the agent `command` does.
 const AS_USER: &str =

@@ -3,13 +3,14 @@
 
 mod arp;
 mod command;
-pub(crate) mod ping;
 mod tracker;
 
 use std::io;
 use std::time::{Duration, Instant};
 
 use futures_util::future::{join_all, select_ok};
+use machine::clock::Clock;
+use machine::ping;
 use model::conf::cluster::connectivity::{Connectivity, Target};
 use model::status::TargetStatus;
 use tokio::net::TcpStream;
@@ -18,7 +19,6 @@ use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use self::tracker::Tracker;
-use super::machine::clock::Clock;
 
 /// Maximum reports queued for the main loop.
 const REPORTS_MAX: usize = 16;

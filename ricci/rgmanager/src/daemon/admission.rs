@@ -6,19 +6,19 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use machine::atomic_files::{self, off_loop};
+use machine::clock::Clock;
+use machine::systemd::{self, systemctl};
 use model::conf::types::Conf;
 use model::ids::{NodeId, Time};
 use model::status::Alarm;
-use node::atomic_files::{self, off_loop};
 use node::corosync::conf::{self, Purpose, hostname};
 use node::corosync::{RuntimeConf, Value, query};
 use node::other_managers;
 
 use crate::alarms;
-use crate::machine::clock::Clock;
 use crate::membership::identity::{self, DEADLINE, ask};
 use crate::options::{Options, StartError};
-use crate::resources::systemd;
 
 /// Delay between queries while corosync is not running yet.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -131,7 +131,7 @@ async fn replace_packaged(options: &Options, (conf, text): (&Conf, &str), now: T
         atomic_files::write_atomic(&path, conf::render(&conf, &folder, None, Purpose::Start).as_bytes(), 0o644)
     };
     off_loop(write).await.map_err(StartError::Takeover)?;
-    systemd::succeeds(&options.places.systemctl, &["restart", "--no-block", UNIT]).await;
+    systemctl::succeeds(&options.places.systemctl, &["restart", "--no-block", UNIT]).await;
     Ok(())
 }
 
@@ -152,9 +152,9 @@ async fn wait_for_corosync(
         // The cause can end: DNS, the network or the disk returns. A pending stop is never replaced.
         if attempt.is_multiple_of(ATTEMPTS_PER_START)
             && systemd::is_running()
-            && systemd::succeeds(systemctl, &["is-failed", "--quiet", UNIT]).await
+            && systemctl::succeeds(systemctl, &["is-failed", "--quiet", UNIT]).await
         {
-            systemd::succeeds(systemctl, &["start", "--no-block", "--job-mode=fail", UNIT]).await;
+            systemctl::succeeds(systemctl, &["start", "--no-block", "--job-mode=fail", UNIT]).await;
         }
         attempt += 1;
         tokio::time::sleep(PAUSE).await;

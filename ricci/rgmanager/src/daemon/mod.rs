@@ -4,4 +4,5 @@
 mod admission;
 mod driver;
 pub mod log;
+mod reboot;
 pub mod startup;

@@ -17,12 +17,12 @@ use crate::conf::store::Files;
 use crate::control::socket;
 use crate::fencing::fence_agents::{self, FenceAction, FenceAgents};
 use crate::fencing::watchdog::Watchdog;
-use crate::machine::clock::Clock;
 pub use crate::options::{Options, StartError};
 use crate::resources::started_services::StartRecords;
-use crate::resources::systemd::drop_ins;
+use crate::resources::units::drop_ins;
 use crate::resources::{agents, orphaned_agents};
 use crate::take_over::{self, TakeOverMarker};
+use machine::clock::Clock;
 use node::corosync::conf::hostname;
 use node::fencing::device_addresses::FenceAddresses;
 use node::start_refusal;
@@ -61,7 +61,7 @@ async fn serve(options: Options) -> Result<DaemonExit, StartError> {
     if TakeOverMarker::Release.is_set(&options) {
         take_over::release(&options);
         drop_ins::remove_guards(&options.places).await;
-        drop(node::atomic_files::remove(&options.socket));
+        drop(machine::atomic_files::remove(&options.socket));
         return Ok(DaemonExit::Done(ExitReason::Left));
     }
     // Only now: the socket shows that no other daemon runs.

@@ -17,7 +17,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use engine::database::{FirstData, Job};
-use node::atomic_files::{self, off_loop};
+use machine::atomic_files::{self, off_loop};
 use node::databases::{self, Contents, MARK, beside};
 
 use super::{DriverResult, tablespaces};

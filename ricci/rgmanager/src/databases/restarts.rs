@@ -16,7 +16,7 @@ fn record(database: &Database) -> PathBuf {
 /// Called before a start: it fulfils all requests so far.
 pub(super) fn note_start(database: &Database) {
     let created =
-        node::atomic_files::create_folder(&run_folder(&database.name), 0o755).map_err(|error| error.to_string());
+        machine::atomic_files::create_folder(&run_folder(&database.name), 0o755).map_err(|error| error.to_string());
     let written =
         || std::fs::write(record(database), database.restart().to_string()).map_err(|error| error.to_string());
     if let Err(why) = created.and_then(|()| written()) {

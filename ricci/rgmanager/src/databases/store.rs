@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use engine::Event;
 use engine::database::{Job, SavedRoster};
+use machine::atomic_files::{self, off_loop};
 use model::conf::services::databases::Database;
 use model::ids::{NodeId, NodeName};
-use node::atomic_files::{self, off_loop};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;

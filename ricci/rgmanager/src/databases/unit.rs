@@ -9,9 +9,9 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use machine::process::{ProgramOutput, Run};
 use management::formats::quotes;
 use model::conf::services::databases::Database;
-use node::process::{ProgramOutput, Run};
 use rustix::process::{Pid, Signal};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
@@ -19,7 +19,7 @@ use super::DriverResult;
 use super::folder::text;
 use crate::resources::output::quoted_settings::FULL_OUTPUT;
 use crate::resources::paths;
-use crate::resources::systemd::{Jobs, OWN_UNIT};
+use crate::resources::units::{Jobs, OWN_UNIT};
 
 /// For commands that only read or change a few files.
 pub(super) const COMMAND_WAIT: Duration = Duration::from_secs(60);
@@ -341,8 +341,8 @@ impl Account {
         if path.is_dir() {
             return Ok(());
         }
-        node::atomic_files::create_folder(path.parent().unwrap_or(path), 0o755).map_err(text)?;
-        node::atomic_files::create_folder(path, 0o700).map_err(text)?;
+        machine::atomic_files::create_folder(path.parent().unwrap_or(path), 0o755).map_err(text)?;
+        machine::atomic_files::create_folder(path, 0o700).map_err(text)?;
         let owned = std::os::unix::fs::lchown(path, Some(self.uid), Some(self.gid));
         owned.map_err(|error| format!("cannot change the owner of {}: {error}", path.display()))
     }

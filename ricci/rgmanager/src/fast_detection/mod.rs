@@ -24,7 +24,7 @@ use tokio::sync::oneshot;
 use self::detector::{BEAT_MS, Detector};
 pub(crate) use self::detector::{Failure, Input, Output, Power, View};
 use self::packet::{Key, Message, PACKET_BYTES, Packet};
-use crate::machine::clock::Clock;
+use machine::clock::Clock;
 
 /// The thread takes commands at once, and few are under way at a time.
 const COMMANDS_MAX: usize = 1024;

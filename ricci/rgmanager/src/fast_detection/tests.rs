@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 
+use machine::clock::Clock;
 use model::detection::fast_detection::Evidence;
 use model::ids::{NodeId, Time};
 use rustix::event::{EventfdFlags, eventfd};
@@ -11,7 +12,6 @@ use rustix::event::{EventfdFlags, eventfd};
 use super::detector::{BEAT_MS, Detector, Input, Output, Power, View};
 use super::packet::{Key, Message, Packet};
 use super::{Network, Thread};
-use crate::machine::clock::Clock;
 
 struct Cluster {
     now: Time,

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use machine::atomic_files;
 use model::ids::{BootId, NodeId, Time};
-use node::atomic_files;
 use serde::{Deserialize, Serialize};
 
 /// An agent reaches its device within this time after its `delay`. A later failure of this node has another cause.

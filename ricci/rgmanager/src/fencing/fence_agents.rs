@@ -22,13 +22,13 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::refused_logins::{self, Login, RefusedLogins};
-use crate::machine::clock::millis;
 use crate::resources::output::excerpt::telling;
 use crate::resources::output::masking::mask;
+use machine::clock::millis;
+use machine::process::{self, ProcessResult, Program, Termination};
 use model::conf::cluster::watchdog;
 use node::fencing::device_addresses::FenceAddresses;
 use node::fencing::ipmi_password::{self, AgentInput};
-use node::process::{self, ProcessResult, Program, Termination};
 use node::secrets::{ResolvedArguments, Secrets};
 
 /// Where distributions put fence agents.
@@ -232,7 +232,7 @@ impl FenceAgents {
         }
         let Some(path) = self.find(&device.agent) else {
             let mut output = format!("fence agent {} is not installed on this node", device.agent);
-            if let Some(command) = node::distribution::here().install_command(&device.agent) {
+            if let Some(command) = machine::packages::distribution::here().install_command(&device.agent) {
                 output.push_str(&format!(": {command}"));
             }
             return told(None, output, Duration::ZERO);

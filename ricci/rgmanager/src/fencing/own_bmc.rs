@@ -8,11 +8,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use engine::{DoubtCause, MethodFinding};
+use machine::atomic_files::off_loop;
+use machine::process::capture;
 use model::agents::fence_targets::{FenceTarget, fence_target};
 use model::conf::types::{Conf, FenceInstance, FenceMethod};
 use model::ids::NodeId;
-use node::atomic_files::off_loop;
-use node::process::capture;
 
 /// The names under which ipmitool looks for the kernel's driver.
 const DEVICES: [&str; 3] = ["dev/ipmi0", "dev/ipmi/0", "dev/ipmidev/0"];

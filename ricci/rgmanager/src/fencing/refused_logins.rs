@@ -8,11 +8,10 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use machine::mutex::lock;
 use model::agents::fence_names::name_of_today;
 use model::agents::fence_targets::speaks_ipmi;
 use tokio::net::{TcpStream, UdpSocket};
-
-use crate::resources::run::lock;
 
 /// The first is short, because a device that has one session also rejects a login while it is busy.
 const PAUSES_S: [u64; 4] = [10, 60, 120, 300];

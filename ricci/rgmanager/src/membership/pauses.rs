@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
+use machine::clock::millis;
 use model::conf::cluster::watchdog::CorosyncTimes;
 use model::detection::delays::Delays;
 use model::detection::pauses::Pauses;
+use node::corosync::{CallError, LastToken, TokenSample, TokenWatch};
 
 use crate::conf::store::write_atomic;
-use crate::machine::clock::millis;
-use node::corosync::{CallError, LastToken, TokenSample, TokenWatch};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const LOOKS_A_MINUTE: u32 = 600;

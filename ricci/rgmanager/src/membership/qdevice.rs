@@ -6,12 +6,11 @@
 
 use std::time::Duration;
 
+use machine::process::capture;
+use machine::systemd;
 use model::conf::cluster::corosync::{RenderOptions, render_corosync_conf};
 use model::conf::types::Conf;
 use node::corosync::query;
-use node::process::capture;
-
-use crate::resources::systemd;
 
 const UNIT: &str = "corosync-qdevice.service";
 const WAIT: Duration = Duration::from_secs(90);

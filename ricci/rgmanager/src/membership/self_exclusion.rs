@@ -6,12 +6,13 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use machine::atomic_files;
 use model::ids::{NodeId, NodeName, Time};
 use model::sentence;
 use model::status::{Alarm, AlarmKind};
 use node::corosync::query::{self, NodeLinks};
 use node::fencing::machines;
-use node::{atomic_files, start_refusal};
+use node::start_refusal;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::options::Options;

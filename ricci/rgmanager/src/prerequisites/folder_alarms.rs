@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use machine::atomic_files::off_loop;
 use management::setup::folders::{DataState, find, state_text};
 use model::conf::services::prerequisites::Prerequisite;
 use model::conf::types::Conf;
@@ -12,7 +13,6 @@ use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::Sentence;
 use model::status::{Alarm, AlarmKind, ClusterStatus};
-use node::atomic_files::off_loop;
 use node::folders::mount_points::{self, MountPointRecord};
 use node::folders::{self, files_and_store};
 

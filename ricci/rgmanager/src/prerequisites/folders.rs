@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use machine::process::capture;
 use management::setup::storage::drbd::{self, Condition, Resource};
 use model::attributes::Values;
 use model::conf::services::prerequisites::{Prerequisite, folder_attribute};
 use model::conf::types::Conf;
 use model::ids::ConfVersion;
 use model::status::{ClusterStatus, FolderReport, FolderState};
-use node::process::capture;
 
 const DRBDADM: &str = "/usr/sbin/drbdadm";
 const DUMP_WAIT: Duration = Duration::from_secs(20);

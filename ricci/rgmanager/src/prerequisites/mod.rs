@@ -10,6 +10,7 @@ mod notices;
 use std::sync::Arc;
 use std::time::Duration;
 
+use machine::clock::Clock;
 use model::attributes::{AttributeChange, Scope, Values};
 use model::conf::services::prerequisites::{application_attribute, folder_attribute};
 use model::conf::types::Conf;
@@ -18,7 +19,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::alarms::{AlarmReport, AlarmSource};
 use crate::control::status_stream::Feed;
-use crate::machine::clock::Clock;
 use crate::resources::replicas::ReplicaRequest;
 
 const EVERY: Duration = Duration::from_secs(1);

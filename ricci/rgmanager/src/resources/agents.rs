@@ -12,8 +12,16 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use engine::{Operation, RunId};
+use machine::cgroup::Cgroups;
+use machine::clock::millis;
+use machine::mutex::lock;
+use machine::process::{self, ProcessResult, Program, Termination, essentials};
+use machine::{links, systemd};
 use model::conf::secrets::sealed::referred;
 use model::ids::{ResourceName, ServiceName};
+use node::agents::guests::choose_definition;
+use node::agents::parameters;
+use node::secrets::SecretError;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -27,18 +35,11 @@ use super::output::server_passwords::Settings;
 use super::paths::{AGENT_STATE, SystemPaths};
 use super::run::{
     NOT_MOVED, OCF_DEGRADED, OCF_DEGRADED_PROMOTED, OCF_ERR_ARGS, OCF_ERR_GENERIC, OCF_ERR_INSTALLED, OCF_ERR_PERM,
-    OCF_ERR_UNIMPLEMENTED, OCF_NOT_RUNNING, OCF_RUNNING_PROMOTED, OCF_SUCCESS, RunResult, RunSpec, Runner, essentials,
-    lock,
+    OCF_ERR_UNIMPLEMENTED, OCF_NOT_RUNNING, OCF_RUNNING_PROMOTED, OCF_SUCCESS, RunResult, RunSpec, Runner,
 };
-use super::systemd::remaining_processes::{self, ProcessCleanup};
-use super::{file_system_check, migration, mounts, orphaned_agents, systemd};
-use crate::machine::cgroup::Cgroups;
-use crate::machine::clock::millis;
-use crate::machine::links;
-use node::agents::guests::choose_definition;
-use node::agents::parameters;
-use node::process::{self, ProcessResult, Program, Termination};
-use node::secrets::SecretError;
+use super::units;
+use super::units::remaining_processes::{self, ProcessCleanup};
+use super::{file_system_check, migration, mounts, orphaned_agents};
 
 /// Maximum concurrent checks. More would only compete for the processors. A hanging check blocks its slot until its
 /// timeout.
@@ -70,7 +71,7 @@ struct AgentsState {
     tasks: Mutex<JoinSet<()>>,
     checks: Semaphore,
     changes: Semaphore,
-    servers: systemd::Servers,
+    servers: units::Servers,
     passwords: KnownPasswords,
 }
 
@@ -93,7 +94,7 @@ impl Runs {
                 tasks: Mutex::default(),
                 checks: Semaphore::new(CHECKS_MAX),
                 changes: Semaphore::new(CHANGES_MAX),
-                servers: systemd::Servers::default(),
+                servers: units::Servers::default(),
                 passwords: KnownPasswords::default(),
             }),
         }
@@ -166,7 +167,7 @@ impl Runs {
         &self.inner.passwords
     }
 
-    pub(crate) fn servers(&self) -> &systemd::Servers {
+    pub(crate) fn servers(&self) -> &units::Servers {
         &self.inner.servers
     }
 
@@ -286,7 +287,7 @@ impl AgentsState {
             Runner::Script { path } if systemd::is_running() && systemd::redirects(path) => {
                 let name = systemd::unit_of_script(path.to_str()?)?;
                 // A new script has no unit yet, and makes systemd generate one.
-                let is_new = !systemd::ServerRecord::load(&self.places.servers, &name).is_started()
+                let is_new = !units::ServerRecord::load(&self.places.servers, &name).is_started()
                     && systemd::Bus::at(&self.places.systemd).unit(&name).await.is_ok_and(|unit| unit.is_missing());
                 (!is_new).then_some(name)
             }
@@ -299,7 +300,7 @@ impl AgentsState {
         if let Err(refused) = check_word(unit).and_then(|()| check_executable(systemctl)) {
             return refused.finished(spec);
         }
-        let ended = Box::pin(systemd::Resource::run(unit, spec, &self.places, &self.servers, abort)).await;
+        let ended = Box::pin(units::Resource::run(unit, spec, &self.places, &self.servers, abort)).await;
         // Its exit codes are those of OCF, also for a script.
         finished(&RunSpec { runner: Runner::Systemd { unit: unit.to_owned() }, ..spec.clone() }, ended, &[])
     }

@@ -1,9 +1,8 @@
 //! The environment of agents that expect Pacemaker. It leads them to the stand-ins for its tools, also if Pacemaker is
 //! installed.
 
+use machine::process::SEARCH_PATH;
 use node::other_managers::STAND_INS;
-
-use super::run::SEARCH_PATH;
 
 /// With a later one, resource-agents 4.15 and 4.16 build a broken `crm_mon` call. `pgsqlms` needs more than 3.0.9.
 const FEATURE_SET: &str = "3.0.14";

@@ -15,6 +15,6 @@ pub(crate) mod plan;
 pub(crate) mod replicas;
 pub mod run;
 pub mod started_services;
-pub mod systemd;
 pub(crate) mod timeouts;
+pub mod units;
 pub mod without_cluster;

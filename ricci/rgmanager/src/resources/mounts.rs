@@ -7,15 +7,15 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use engine::Operation;
+use machine::atomic_files::off_loop;
+use machine::cgroup::Cgroups;
+use machine::open_files;
+use machine::process::{ProcessResult, Termination};
 use management::setup::storage::drbd::resource_of;
-use node::atomic_files::off_loop;
 use node::folders::{files_and_store, mount_points};
-use node::open_files;
-use node::process::{ProcessResult, Termination};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::run::{OCF_ERR_GENERIC, RunSpec, Runner};
-use crate::machine::cgroup::Cgroups;
 
 /// Between SIGTERM and SIGKILL. The agent alone waits for half of its timeout, and interactive shells ignore SIGTERM.
 const TERM_GRACE: Duration = Duration::from_secs(3);

@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
+use machine::systemd;
 use node::secrets::Secrets;
 
-use crate::resources::{orphaned_agents, systemd};
+use super::units::permits;
+use crate::resources::orphaned_agents;
 
 /// Where agents keep small state files that must not survive a boot. The packaged agents expect it to exist.
 pub(crate) const AGENT_STATE: &str = "/run/resource-agents";
@@ -48,7 +50,7 @@ impl Default for SystemPaths {
             unit_drop_ins: "/run/systemd/system".into(),
             unit_guards: "/etc/systemd/system".into(),
             systemd: systemd::SOCKET.into(),
-            permits: systemd::permits::FOLDER.into(),
+            permits: permits::FOLDER.into(),
             servers: "/run/cluster/servers".into(),
             groupings: "/run/cluster/groupings".into(),
             records: orphaned_agents::RECORDS.into(),

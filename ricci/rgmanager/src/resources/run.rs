@@ -1,14 +1,11 @@
-//! One run of a resource: what is asked, its environment, and its result. `agents` and `systemd` carry it out.
+//! One run of a resource: what is asked, its environment, and its result. `agents` and `units` carry it out.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use engine::{Operation, RunId};
 use model::ids::{ResourceName, ServiceName};
-
-pub(crate) const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The prefix with which OCF agents state why they failed.
 pub(super) const EXIT_REASON: &str = "ocf-exit-reason:";
@@ -130,16 +127,4 @@ pub struct RunResult {
     pub timed_out: bool,
     /// The start was not attempted, because another machine answers for its address.
     pub is_address_taken: bool,
-}
-
-/// The base environment of every program. Nothing else is inherited from the daemon.
-pub(crate) fn essentials() -> Vec<(String, String)> {
-    [("PATH", SEARCH_PATH), ("LANG", "C.UTF-8"), ("HOME", "/root"), ("SHELL", "/bin/sh")]
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .to_vec()
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while it holds one of these locks; and if it did, the data would still be consistent.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

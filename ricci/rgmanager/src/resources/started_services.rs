@@ -9,11 +9,10 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use machine::cgroup::file_name;
 use model::conf::types::Service;
 use model::ids::ServiceName;
 use serde::{Deserialize, Serialize};
-
-use crate::machine::cgroup::file_name;
 
 /// Parameters of resources may hold passwords.
 const MODE: u32 = 0o600;

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Operation;
+use machine::process::{self, Program, Termination};
 use model::agents::mapping::{self, Runner};
 use model::agents::metadata::{self, AgentClass, AgentSchema};
+use model::conf::services::start_order;
 use model::conf::types::{Conf, Resource};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::paths::SystemPaths;
-use model::conf::services::start_order;
-use node::process::{self, Program, Termination};
 
 /// Timeout for one agent to print its metadata. Agents recommend 5 seconds, but on a busy node an agent that needs
 /// longer for that also needs longer than the default timeout to start.
@@ -107,7 +107,7 @@ async fn ask_agent(places: &SystemPaths, runner: &Runner) -> Result<AgentTimes, 
     if !path.exists() {
         return Err("it is not installed on this node".into());
     }
-    let mut environment = super::run::essentials();
+    let mut environment = process::essentials();
     environment.push(("OCF_ROOT".into(), places.ocf_root.to_string_lossy().into_owned()));
     let program = Program::new(path, &["meta-data"], environment, METADATA_DEADLINE);
     let ended = process::run(program, CancellationToken::new()).await;

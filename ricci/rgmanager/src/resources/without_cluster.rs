@@ -8,6 +8,7 @@
 use std::path::PathBuf;
 
 use engine::{Operation, Run, RunId};
+use machine::systemd;
 use model::conf::services::{replicated, start_order};
 use model::conf::types::{Conf, Resource};
 use model::ids::{NodeName, ResourceName, ServiceName, Time};
@@ -17,11 +18,11 @@ use tokio::sync::mpsc;
 use super::agents::Runs;
 use super::output::cause;
 use super::paths::SystemPaths;
+use super::plan;
 use super::replicas::{Replicas, View};
 use super::run::{RunResult, RunSpec};
-use super::systemd::permits;
 use super::timeouts::Times;
-use super::{plan, systemd};
+use super::units::permits;
 
 /// The operation to run on each resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::time::{Duration, Instant, SystemTime};
 
+use machine::systemd;
 use model::sentence;
 use model::sentence::Sentence;
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,6 @@ use super::scan::is_changing;
 use super::store::{StartMark, Store};
 use super::version::FileEntry;
 use super::{Result, cannot_write, random};
-use crate::resources::systemd;
 
 const INTENT: &str = "change.json";
 pub(super) const STATE: &str = "state.json";
@@ -50,7 +50,7 @@ impl FileChange {
         if !has_units || !systemd::is_running() {
             return Ok(());
         }
-        match node::process::capture("systemctl", &["daemon-reload"], RELOAD_WAIT).await {
+        match machine::process::capture("systemctl", &["daemon-reload"], RELOAD_WAIT).await {
             Ok(ended) if ended.code == Some(0) => Ok(()),
             _ => Err(sentence!("systemctl daemon-reload has failed")),
         }
@@ -156,7 +156,9 @@ impl Store {
     }
 
     pub(super) fn forget_intent(&self) -> Result<()> {
-        node::atomic_files::remove(&self.folder.join(INTENT)).map(drop).map_err(|error| self.unwritable(error.source))
+        machine::atomic_files::remove(&self.folder.join(INTENT))
+            .map(drop)
+            .map_err(|error| self.unwritable(error.source))
     }
 
     /// Saves the state that completes a change, unless that has been undone.
@@ -209,9 +211,9 @@ impl Store {
             let start = store.last_start();
             store.undo_files(&|| store.last_start() == start)
         };
-        let Some(change) = node::atomic_files::off_loop(undo).await? else { return Ok(()) };
+        let Some(change) = machine::atomic_files::off_loop(undo).await? else { return Ok(()) };
         change.reload_units().await?;
         let store = self.clone();
-        node::atomic_files::off_loop(move || store.forget_intent()).await
+        machine::atomic_files::off_loop(move || store.forget_intent()).await
     }
 }

@@ -209,8 +209,8 @@ impl Replica {
     }
 
     fn write_copy(&self, file: &Path, bytes: &[u8]) -> Result<()> {
-        let created = file.parent().map_or(Ok(()), |folder| node::atomic_files::create_folder(folder, 0o700));
-        let written = created.and_then(|()| node::atomic_files::write_atomic(file, bytes, 0o600));
+        let created = file.parent().map_or(Ok(()), |folder| machine::atomic_files::create_folder(folder, 0o700));
+        let written = created.and_then(|()| machine::atomic_files::write_atomic(file, bytes, 0o600));
         written.map_err(|error| self.store.unwritable(error.source))
     }
 }

@@ -1,7 +1,7 @@
 //! The files that follow a service. ricci compares and copies them with these parts; the daemon only says when (`watch`),
 //! and undoes an unfinished `change` before a start.
 //!
-//! `version`, `normalize`, `edits` and `rules` are pure. `proposal` finds the paths of a server with `packages`. `scan`
+//! `version`, `normalize`, `edits` and `rules` are pure. `proposal` finds the paths of a server. `scan`
 //! reads them, `replace` opens them without following a link, and `store` keeps contents and versions. `replica` joins
 //! these for one service on one node. `program_roots` finds a release that no package has installed, and `programs`
 //! lists it, only for a comparison.
@@ -13,7 +13,6 @@ pub mod edits;
 pub(crate) mod failed_starts;
 pub mod fallback;
 pub mod normalize;
-pub mod packages;
 pub mod program_roots;
 pub mod programs;
 pub mod proposal;
@@ -30,14 +29,13 @@ pub mod watch;
 
 use std::collections::BTreeSet;
 
+use machine::netlink;
 use model::agents::footprint::{FootprintItem, things};
 use model::conf::services::{service_files, start_order};
 use model::conf::types::Conf;
 use model::sentence;
 use model::sentence::Sentence;
 use node::corosync::conf;
-
-use super::machine::netlink;
 
 /// The error is a clause for administrators. It has no contents and no hashes.
 pub type Result<T> = std::result::Result<T, Sentence>;
@@ -66,7 +64,6 @@ pub fn own_names(conf: &Conf) -> BTreeSet<String> {
 pub(crate) fn read_output(text: &str) {
     let names = normalize::NodeNames::new(["node1.example".to_owned(), "10.0.0.1".to_owned()]);
     drop((normalize::ContentSummary::of("/etc/a", text.as_bytes(), &names), proposal::named_paths(text)));
-    drop(packages::installed(text));
     assert!(program_roots::paths_in(text).iter().all(|path| service_files::is_plain(path) && text.contains(path)));
     let (paths, except) = text.split_once('\n').unwrap_or_default();
     service_files::FileSet::read(paths, except).covers(paths);

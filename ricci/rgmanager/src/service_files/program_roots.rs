@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::io::Read as _;
 use std::path::Path;
 
+use machine::packages::Packages;
 use management::wire::service_files::file_list;
 use model::conf::services::service_files::{PATHS_MAX, is_plain, is_within};
 use model::sentence;
 use model::sentence::Sentence;
 
-use super::packages::Packages;
 use super::programs::{is_cache, is_program};
 
 /// Each folder in one of these belongs to one application, and so does each folder in a home directory.

@@ -6,16 +6,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use machine::atomic_files::off_loop;
+use machine::packages::Packages;
+use machine::systemd::{self, Bus, Server, Unit, is_needed_by_node};
 use management::wire::service_files::Programs;
 use model::conf::services::service_files::{FileSet, PATHS_MAX, is_plain, is_within};
-use node::atomic_files::off_loop;
 
-use super::packages::Packages;
 use super::program_roots::{self, ProgramHints, ProgramRoots};
 use super::scan::Scanner;
 use super::version::{Content, Tree};
 use super::{Result, cannot_read};
-use crate::resources::systemd::{self, Bus, Server, Unit, is_needed_by_node};
 
 const SHOW_WAIT: Duration = Duration::from_secs(20);
 const PROPERTIES: &str = "--property=ExecStartPre,ExecStart,Environment,EnvironmentFiles,WorkingDirectory,User";
@@ -56,7 +56,7 @@ fn is_of_others(path: &str) -> bool {
 
 impl UnitHints {
     async fn add_unit(&mut self, Unit { id, file, processes, .. }: &Unit) -> Result<()> {
-        let shown = node::process::capture("systemctl", &["show", PROPERTIES, "--", id], SHOW_WAIT).await;
+        let shown = machine::process::capture("systemctl", &["show", PROPERTIES, "--", id], SHOW_WAIT).await;
         let shown = shown.map_err(|error| cannot_read(id, error))?.stdout;
         let value = |name: &str| shown.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned);
         self.folders.extend(value("WorkingDirectory=").zip(value("User=")));
@@ -138,7 +138,7 @@ impl UnitHints {
             // Settings that exceed the limits are reported. A large program is no setting.
             let fits = || {
                 let is_real =
-                    Path::new(&path).parent().is_some_and(|folder| node::atomic_files::resolved(folder) == folder);
+                    Path::new(&path).parent().is_some_and(|folder| machine::atomic_files::resolved(folder) == folder);
                 is_real && (path.starts_with("/etc/") || scan(paths.iter().chain([&path]).cloned().collect()).is_ok())
             };
             if is_new && is_allowed(&path) && fits() {

@@ -2,10 +2,10 @@
 
 use std::time::SystemTime;
 
+use machine::systemd::LoadTimes;
 use serde::{Deserialize, Serialize};
 
 use super::version::number_of;
-use crate::resources::systemd::LoadTimes;
 
 /// Each of them can cost a failed start.
 const LISTED_MAX: usize = 3;

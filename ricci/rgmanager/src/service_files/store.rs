@@ -59,14 +59,14 @@ impl Store {
     }
 
     fn create(&self) -> Result<()> {
-        let create = |name: &&str| node::atomic_files::create_folder(&self.folder.join(name), 0o700);
+        let create = |name: &&str| machine::atomic_files::create_folder(&self.folder.join(name), 0o700);
         [CONTENTS, VERSIONS].iter().try_for_each(create).map_err(|error| self.unwritable(error.source))
     }
 
     pub(super) fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
         let file = self.folder.join(name);
         let path = &file.to_string_lossy();
-        let bytes = node::atomic_files::read(&file).map_err(|error| cannot_read(path, error.source))?;
+        let bytes = machine::atomic_files::read(&file).map_err(|error| cannot_read(path, error.source))?;
         bytes
             .map(|bytes| serde_json::from_slice(&bytes).map_err(|_| sentence!("{path} is damaged; delete it", path)))
             .transpose()
@@ -75,7 +75,7 @@ impl Store {
     pub(super) fn save(&self, name: &str, value: &impl Serialize) -> Result<()> {
         self.create()?;
         let bytes = serde_json::to_vec(value).map_err(|error| self.unwritable(error))?;
-        node::atomic_files::write_atomic(&self.folder.join(name), &bytes, 0o600)
+        machine::atomic_files::write_atomic(&self.folder.join(name), &bytes, 0o600)
             .map_err(|error| self.unwritable(error.source))
     }
 

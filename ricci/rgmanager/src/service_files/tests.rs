@@ -115,7 +115,7 @@ fn read_all(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
         all.extend(about.is_file().then(|| (path.to_owned(), fs::read(root.join(path)).unwrap())));
         Ok(())
     };
-    node::atomic_files::walk(root, &mut add).unwrap();
+    machine::atomic_files::walk(root, &mut add).unwrap();
     all
 }
 

@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use machine::clock::Clock;
+use machine::mutex::lock;
+use machine::systemd::Reloads;
 use management::wire::service_files::Programs;
 use model::conf::types::Conf;
 use model::ids::ServiceName;
@@ -20,10 +23,7 @@ use tokio::task::JoinSet;
 
 use super::store::StartMark;
 use crate::alarms::{AlarmReport, AlarmSource};
-use crate::machine::clock::Clock;
 use crate::resources::kernel_events::FailedJob;
-use crate::resources::run::lock;
-use crate::resources::systemd::Reloads;
 use crate::ricci_sockets;
 
 const TICK: Duration = Duration::from_secs(2);

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use engine::Event;
 use engine::addresses::HolderClaim;
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use machine::netlink::{self, Link};
 use model::conf::services::without_fencing::FloatingAddress;
 use rustix::net::{RecvFlags, recv};
 use sha2::Sha256;
@@ -18,7 +19,6 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::{Mutex, mpsc};
 
 use super::probe::{links_of, packet_socket};
-use crate::machine::netlink::{self, Link};
 
 /// "Local Experimental EtherType 1" of IEEE 802. The signature tells claims from other uses.
 const ETHER_TYPE: u16 = 0x88b5;
@@ -73,7 +73,7 @@ impl ClaimSocket {
         let mut known = self.key.lock().await;
         if known.as_ref().is_none_or(|(read_at, _)| read_at.elapsed() >= KEY_LIFE) {
             let path = self.corosync_key.clone();
-            let bytes = node::atomic_files::off_loop(move || std::fs::read(path)).await;
+            let bytes = machine::atomic_files::off_loop(move || std::fs::read(path)).await;
             let key = bytes.ok().and_then(|bytes| ClaimKey::derive(&bytes, &self.cluster));
             *known = key.or(known.take().map(|(_, key)| key)).map(|key| (Instant::now(), key));
         }

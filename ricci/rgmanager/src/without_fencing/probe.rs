@@ -8,6 +8,8 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::time::{Duration, Instant};
 
 use engine::addresses::{HardwareAddress, ProbeResult};
+use machine::links;
+use machine::netlink::{self, Link};
 use model::conf::services::without_fencing::FloatingAddress;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{
@@ -15,8 +17,6 @@ use rustix::net::{
 };
 
 use super::packets::{self, ALL_NODES, Answer, ETHER_TYPE_ARP};
-use crate::machine::links;
-use crate::machine::netlink::{self, Link};
 
 /// A holder is silent if it answers none of these requests. Its kernel answers within a millisecond.
 const REQUESTS: u32 = 3;

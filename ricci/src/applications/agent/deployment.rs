@@ -20,7 +20,7 @@ use super::{by_hand, docker_compose, images};
 async fn additions(application: &Application, project: &Project) -> BTreeSet<String> {
     let inner = project.paths().into_iter().filter(|it| Path::new(it).starts_with(&application.directory));
     let links =
-        inner.map(|it| (it.clone(), node::atomic_files::resolved(Path::new(it)).display().to_string())).collect();
+        inner.map(|it| (it.clone(), machine::atomic_files::resolved(Path::new(it)).display().to_string())).collect();
     let used = bound_to_node(&InspectedProject {
         application: application.clone(),
         project: project.clone(),
@@ -28,7 +28,7 @@ async fn additions(application: &Application, project: &Project) -> BTreeSet<Str
         ..InspectedProject::default()
     });
     let (mut memory, directory) =
-        (ProjectRecord::read(application), node::atomic_files::resolved(Path::new(&application.directory)));
+        (ProjectRecord::read(application), machine::atomic_files::resolved(Path::new(&application.directory)));
     let mut added = &used - memory.reviewed.get_or_insert_with(|| used.clone());
     memory.write(application);
     added.retain(|it| !Path::new(it).starts_with(&directory));

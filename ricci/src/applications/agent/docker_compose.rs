@@ -4,12 +4,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use machine::process::{ProcessError, ProgramOutput, Run};
 use management::setup::applications::project::Project;
 use management::setup::applications::selection;
 use model::conf::services::compose::Application;
 use node::applications::compose::{self, belongs_to};
 use node::applications::docker::{self, Container, Details};
-use node::process::{ProcessError, ProgramOutput, Run};
 use serde_json::Value;
 
 /// For programs that only read.

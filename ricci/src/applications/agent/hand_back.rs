@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use machine::atomic_files;
 use management::setup::applications::project::{ManagedVolume, Project, VolumeLocation};
 use management::setup::applications::selection;
 use model::conf::services::compose::Application;
 use node::applications::{compose, docker};
-use node::atomic_files;
 
 use super::docker_compose::{self, QUERY_WAIT};
 use super::last_start::{self, ProjectRecord};

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
+use machine::atomic_files;
 use management::setup::applications::project::Project;
 use model::conf::services::compose::{Application, Images, REPOSITORY, short_id};
 use node::applications::compose::{self, SERVICE};
 use node::applications::docker::{self, Container, DockerError};
-use node::atomic_files;
 use serde::{Deserialize, Serialize};
 
 use super::last_start::ProjectRecord;

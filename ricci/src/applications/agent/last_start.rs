@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
+use machine::atomic_files;
 use management::setup::applications::project::Project;
 use management::setup::applications::selection::{self, Names};
 use model::conf::services::compose::Application;
 use node::applications::compose::SERVICE;
 use node::applications::docker;
-use node::atomic_files;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

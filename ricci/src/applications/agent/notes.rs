@@ -5,8 +5,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use machine::atomic_files;
 use model::conf::services::compose::Application;
-use node::atomic_files;
 use serde::Serialize;
 
 pub(super) const NEWER_VOLUMES: &str = "newer-volumes.json";

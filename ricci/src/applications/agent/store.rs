@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use machine::atomic_files;
 use model::conf::services::compose::Application;
 use node::applications::compose;
-use node::atomic_files;
 use node::folders::{files_and_store, mount_points};
 
 use super::budget::Budget;

@@ -6,11 +6,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
+use machine::atomic_files;
 use management::setup::applications::project::ManagedVolume;
 use model::conf::services::compose::{Application, VOLUMES};
 use node::applications::compose::{self, Notice, PROJECT, SERVICE};
 use node::applications::docker::{self, Container};
-use node::atomic_files;
 use node::corosync::conf::hostname;
 use serde::{Deserialize, Serialize};
 

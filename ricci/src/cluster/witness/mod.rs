@@ -12,12 +12,12 @@ use axum::extract::{Extension, State};
 use axum::http::StatusCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use machine::atomic_files::{self, FileError};
+use machine::process::{ProgramOutput, capture};
 use management::setup::witness::{WitnessCertificate, WitnessVote};
 use management::wire::api::ProblemCode;
 use model::sentence;
-use node::atomic_files::{self, FileError};
 use node::corosync::query;
-use node::process::{ProgramOutput, capture};
 use tokio::time::{Instant, sleep};
 
 use crate::app::App;

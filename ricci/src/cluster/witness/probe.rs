@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
+use machine::atomic_files;
 use management::setup::witness::{ProbeWitness, WitnessIdentity, WitnessProbe};
-use node::atomic_files;
 use node::corosync::addresses::Addresses;
 use pinning::Trust;
 use pinning::fingerprint::Fingerprint;

@@ -3,10 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
+use machine::atomic_files;
 use management::setup::folders::contents::COPYING;
 use management::setup::folders::{Contents, DataState, state_text};
 use management::setup::storage::drbd;
-use node::atomic_files;
 use node::folders::mount_points::{self, RECORDS};
 use node::folders::{self, files_and_store};
 

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::{Extension, State};
+use machine::atomic_files::{self, off_loop};
 use management::setup::folders::{
     self, DataState, FolderData, FolderFacts, FolderQuery, FolderStep, secret_name, state_text,
 };
@@ -16,7 +17,6 @@ use management::wire::api::StorageStepResult;
 use model::conf::services::compose::store_beside;
 use model::sentence;
 use model::sentence::Sentence;
-use node::atomic_files::{self, off_loop};
 use node::folders::{files_and_store, mount_points};
 
 use super::{data, space};
@@ -185,7 +185,7 @@ pub(crate) async fn copy_in(name: &str, pass: Pass) -> Result<Sentence, ApiError
     };
     work_mount::while_at_work(&device, Box::pin(work)).await?;
     let root = mountpoint.clone();
-    let programs = off_loop(move || node::open_files::working_in(Path::new(&root))).await.join(", ");
+    let programs = off_loop(move || machine::open_files::working_in(Path::new(&root))).await.join(", ");
     if pass == Pass::First || programs.is_empty() {
         return Ok(sentence!("{directory} copied to {device}", directory = mountpoint, device));
     }

@@ -5,13 +5,13 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use machine::atomic_files::{self, FileError};
 use management::setup::folders::contents::{BLANK, SUPERBLOCK};
 use management::setup::folders::{self, BackingSpace, FILES, Space};
 use management::setup::storage::drbd::{self, Definition};
 use management::setup::storage::size_text;
 use model::sentence;
 use model::sentence::Sentence;
-use node::atomic_files::{self, FileError};
 
 use crate::host::programs::free_bytes;
 use crate::http::problem::ApiError;

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use anyhow::Result;
+use machine::{atomic_files, open_files};
 use node::folders::mount_points;
-use node::{atomic_files, open_files};
 use rustix::fs::OFlags;
 use sha2::{Digest as _, Sha256};
 

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use machine::process::Run;
 use management::setup::folders::CopyProgress;
-use node::process::Run;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 /// What a pass has found is valid only until the next boot.

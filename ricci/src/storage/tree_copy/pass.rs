@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use machine::atomic_files;
 use management::setup::folders::CopyProgress;
-use node::atomic_files;
 
 use super::Pass;
 use super::changes::{self, Scan, Versions};

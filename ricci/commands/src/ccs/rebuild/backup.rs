@@ -213,7 +213,7 @@ fn write(path: &Path, archive: &ClusterArchive) -> Result<(), CcsError> {
     // An archive that a rebuild would refuse must not replace a good one.
     ClusterArchive::read(&bytes[..]).map_err(unusable)?;
     // A bare file name has no folder that could be synchronised.
-    node::atomic_files::write_atomic(&Path::new(".").join(path), &bytes, MODE)
+    machine::atomic_files::write_atomic(&Path::new(".").join(path), &bytes, MODE)
         .map_err(|error| CcsError::new(model::chain(&error)))?;
     if path.metadata().is_ok_and(|about| about.permissions().mode() & 0o077 != 0) {
         warn(format!("other users can read {}, because its file system ignores permissions", path.display()));

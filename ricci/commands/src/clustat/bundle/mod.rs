@@ -63,7 +63,7 @@ fn write(order: &BundleOptions) -> Result<(PathBuf, Vec<String>), String> {
     let path = if target.is_dir() { target.join(bundle.file_name()) } else { target.to_owned() };
     let archive = bundle.archive().map_err(|error| format!("cannot create the archive: {error}"))?;
     // A bare file name has no folder that could be synchronised.
-    node::atomic_files::write_atomic(&Path::new(".").join(&path), &archive, 0o600)
+    machine::atomic_files::write_atomic(&Path::new(".").join(&path), &archive, 0o600)
         .map_err(|error| model::chain(&error))?;
     Ok((path, bundle.missing()))
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
 
+use machine::systemd;
 use management::health::diagnosis::facts::{ProgramFault, ProgramProblem};
 use model::agents::mapping::{self, Runner};
 use model::conf::services::start_order;
 use model::conf::types::{Conf, Node};
 use model::ids::ServiceName;
 use rgmanager::fencing::fence_agents::FenceAgents;
-use rgmanager::resources::systemd;
 
 use super::within;
 
@@ -56,7 +56,8 @@ async fn units(needs: &RequiredPrograms) -> Vec<ProgramProblem> {
 }
 
 fn programs(needs: &RequiredPrograms, mut fence_agents: Vec<String>) -> Vec<ProgramProblem> {
-    let missing = |name: &str| ProgramFault::Missing { command: node::distribution::here().install_command(name) };
+    let missing =
+        |name: &str| ProgramFault::Missing { command: machine::packages::distribution::here().install_command(name) };
     let of_services = needs.iter().filter_map(|(name, (runner, service))| {
         let path = match runner {
             Runner::Ocf { provider, agent } => format!("{OCF_AGENTS}/{provider}/{agent}"),

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use machine::atomic_files::{self, FileIdentity};
 use model::agents::metadata::{self, AgentClass, AgentSchema};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
 use super::installed::AGENTS_MAX;
-use crate::atomic_files::{self, FileIdentity};
 
 /// A failed agent is retried after this time: installing a missing dependency does not change the agent's file.
 const FAILURE_AGE_MAX: Duration = Duration::from_secs(600);

@@ -23,9 +23,9 @@ use tokio::time::timeout;
 use self::cache::{MetadataCache, MetadataResult};
 use self::installed::Folders;
 use super::parameters;
-use crate::atomic_files::{self, FileIdentity};
-use crate::process::ProcessError;
 use crate::secrets::{SecretError, Secrets};
+use machine::atomic_files::{self, FileIdentity};
+use machine::process::ProcessError;
 
 /// The first list request waits this long for descriptions. The next request gets the complete list.
 const LIST_WAIT: Duration = Duration::from_secs(2);

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
+use machine::process::{ProcessError, Run};
 use management::formats::masking::Mask;
 use management::formats::quotes;
 use management::wire::api::AgentOutput;
@@ -12,7 +13,6 @@ use model::conf::secrets::masking::is_secret_argument;
 
 use super::cache::CachedMetadata;
 use super::installed::provider_and_agent;
-use crate::process::{ProcessError, Run};
 use crate::secrets::ResolvedArguments;
 
 /// Agents for clouds load their Python libraries first, as for validate-all. The request for it has 25 s.

@@ -5,8 +5,8 @@ use std::sync::{Mutex, PoisonError};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use machine::atomic_files::off_loop;
 use md5::Md5;
-use node::atomic_files::off_loop;
 use sha1::Sha1;
 use sha2::{Digest as _, Sha256};
 

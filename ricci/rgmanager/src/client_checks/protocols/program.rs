@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
+use machine::process::{ProcessError, Run};
 use model::sentence;
-use node::process::{ProcessError, Run};
 
 use super::{FaultKind, Request, RequestFault, no_answer, quote};
 

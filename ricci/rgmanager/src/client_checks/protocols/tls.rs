@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use machine::atomic_files::off_loop;
 use model::conf::services::client_checks::ClientCheck;
 use model::sentence;
-use node::atomic_files::off_loop;
 use pinning::Trust;
 use rustls::ClientConfig;
 use rustls::client::Resumption;

@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use engine::{Event, Message};
+use machine::links;
 use model::agents::mapping;
 use model::ids::NodeId;
 use node::corosync::{self, Corosync, Handle, MulticastError, SpawnError, query};
 use tokio::sync::mpsc;
 
 use super::{BackgroundResult, COROSYNC_DEADLINE, Driver, Reports};
-use crate::machine::links;
 use crate::membership::group::{self, Group};
 
 /// The CPG group.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::{FailoverPrediction, SilentMethods};
+use machine::systemd;
 use management::health::diagnosis::facts::NodeFacts;
 use model::conf::types::Conf;
 use model::ids::{NodeName, ServiceName, Time};
@@ -24,7 +25,6 @@ use crate::readiness::evidence::{EvidenceLedger, TrialReport};
 use crate::readiness::last_served::{self, LastServedTimes};
 use crate::readiness::trials::{Trial, TrialCheck};
 use crate::readiness::{failed_runs, hazards};
-use crate::resources::systemd;
 
 const GROUP: &str = "rgmanager-evidence";
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -173,7 +173,8 @@ impl Driver {
             while unsaved.changed().await.is_ok() {
                 let (path, bytes) = (path.clone(), unsaved.borrow_and_update().clone());
                 if let Err(error) =
-                    node::atomic_files::off_loop(move || node::atomic_files::write_atomic(&path, &bytes, 0o600)).await
+                    machine::atomic_files::off_loop(move || machine::atomic_files::write_atomic(&path, &bytes, 0o600))
+                        .await
                 {
                     tracing::warn!("{}", model::chain(&error));
                 }
@@ -261,7 +262,7 @@ impl Driver {
         let path = self.options.paths.intents.with_file_name(last_served::FILE);
         self.tasks.spawn(async move {
             if let Err(error) =
-                node::atomic_files::off_loop(move || node::atomic_files::write_atomic(&path, &bytes, 0o600)).await
+                machine::atomic_files::off_loop(move || machine::atomic_files::write_atomic(&path, &bytes, 0o600)).await
             {
                 tracing::debug!("{}", model::chain(&error));
             }

@@ -121,7 +121,7 @@ impl Driver {
         let Some(port) = conf.and_then(fast_detection::heartbeat_port) else { return heartbeats.use_network(None) };
         let key = self.options.paths.corosync_key();
         self.tasks.spawn(async move {
-            let key = node::atomic_files::off_loop(move || std::fs::read(key)).await;
+            let key = machine::atomic_files::off_loop(move || std::fs::read(key)).await;
             match (key, query::link_status(COROSYNC_DEADLINE).await) {
                 (Ok(key), Ok(nodes)) => heartbeats.use_network(Network::new(&key, port, &nodes)),
                 (Err(error), _) => tracing::info!("no fast failure detection: cannot read corosync's key: {error}"),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::{DoubtCause, Event, MethodFinding};
+use machine::clock;
 use model::agents::fence_arguments::may_be_false_switch;
 use model::conf::types::{Conf, FenceInstance, FenceMethod, Node};
 use model::feature::Feature;
@@ -24,7 +25,6 @@ use crate::fast_detection::Power;
 use crate::fencing::attempt_note::FenceNote;
 use crate::fencing::presence::AFTER_OFF;
 use crate::fencing::{own_bmc, warm_up};
-use crate::machine::clock;
 
 /// How often the driver looks for a check that is due. A new member or method waits once, so that the first query of
 /// fast failure detection serves both.
@@ -216,7 +216,7 @@ impl Driver {
         self.report_false_switches();
         let socket = self.options.socket.clone();
         self.tasks.spawn(async move {
-            if let Err(error) = node::atomic_files::off_loop(move || silent_devices::write(&socket, &silent)).await {
+            if let Err(error) = machine::atomic_files::off_loop(move || silent_devices::write(&socket, &silent)).await {
                 tracing::debug!("{}", model::chain(&error));
             }
         });

@@ -47,6 +47,7 @@ use self::replication::Replication;
 use self::shutdown::{Shutdown, leaves_nothing_running};
 use self::stalls::Stalls;
 use self::watchdog::WatchdogReportState;
+use super::reboot;
 use crate::alarms::{self, Alarms, Evacuation};
 use crate::client_checks::{self, ClientChecks};
 use crate::conf::store::Files;
@@ -58,8 +59,6 @@ use crate::databases::Databases;
 use crate::fast_detection::{Heartbeats, Power};
 use crate::fencing::attempt_note::FenceNote;
 use crate::fencing::watchdog::Watchdog;
-use crate::machine::clock::Clock;
-use crate::machine::reboot;
 use crate::membership::leaving::LeaveReporter;
 use crate::membership::{pauses, qdevice};
 use crate::options::{Options, StartError};
@@ -71,6 +70,7 @@ use crate::resources::run::RunResult;
 use crate::resources::started_services::StartRecords;
 use crate::resources::timeouts;
 use crate::without_fencing::AddressWorker;
+use machine::clock::Clock;
 
 /// Reports of agents, fencing and disk that wait for the loop. A full channel delays only the sender.
 const REPORTS_MAX: usize = 1024;

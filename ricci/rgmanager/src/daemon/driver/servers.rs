@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use engine::{Event, Operation, Run};
+use machine::mutex::lock;
+use machine::systemd::{self, is_needed_by_node};
 use model::agents::servers::{all_of, unit_of, units_of};
 use model::conf::types::Conf;
 use model::feature::Feature;
@@ -15,8 +17,7 @@ use model::status::{ClusterStatus, Phase};
 
 use super::{BackgroundResult, Driver};
 use crate::client_checks::REQUEST_AGAIN_MS;
-use crate::resources::run::lock;
-use crate::resources::systemd::{self, is_needed_by_node, permits, planned_work};
+use crate::resources::units::{permits, planned_work};
 use crate::resources::without_cluster;
 
 /// What the driver keeps about the configured servers.

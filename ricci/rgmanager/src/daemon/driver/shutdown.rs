@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use engine::{Event, ExitReason};
+use machine::systemd::systemctl;
 use node::corosync;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{BackgroundResult, DaemonExit, Driver, Reports};
 use crate::membership::leaving::LeaveReporter;
-use crate::resources::systemd;
 
 /// How long to wait for the threads at exit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -61,7 +61,7 @@ impl Driver {
         let Some(services) = leaving.report(Instant::now(), &status) else { return };
         let (done, systemctl) = (self.beside.clone(), self.options.places.systemctl.clone());
         self.tasks.spawn(async move {
-            if systemd::is_shutting_down(&systemctl).await {
+            if systemctl::is_shutting_down(&systemctl).await {
                 let _ = done.send(BackgroundResult::Stuck(services)).await;
             }
         });

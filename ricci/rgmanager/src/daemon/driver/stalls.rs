@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use machine::systemd;
 use model::conf::cluster::corosync::consensus_ms;
 use model::conf::types::Conf;
 use model::ids::{ConfVersion, NodeId, NodeName, Time};
@@ -14,7 +15,6 @@ use super::fast_detection::QDEVICE_MS;
 use super::{BackgroundResult, COROSYNC_DEADLINE, Driver};
 use crate::alarms::{AlarmReport, AlarmSource, DeadLinks};
 use crate::membership::self_exclusion::{self, Withdrawal};
-use crate::resources::systemd;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// Members save a configuration within this time.

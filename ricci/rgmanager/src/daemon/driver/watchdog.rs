@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use engine::{Event, WatchdogDevice};
+use machine::clock::millis;
 use model::conf::cluster::watchdog::CorosyncTimes;
 use model::conf::types::{FenceMethod, Node};
 use model::ids::{NodeId, NodeName, RequestId, Time};
@@ -15,7 +16,6 @@ use super::{BackgroundResult, Driver};
 use crate::alarms::{AlarmReport, AlarmSource};
 use crate::control::socket::Question;
 use crate::fencing::watchdog::{UnusableReason, WatchdogError, drivers};
-use crate::machine::clock::millis;
 
 /// Pause before a watchdog that could not be armed is tried again.
 const RETRY: Duration = Duration::from_secs(10);

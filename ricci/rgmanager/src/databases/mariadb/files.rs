@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use machine::atomic_files::off_loop;
 use model::conf::services::databases::Database;
-use node::atomic_files::off_loop;
 use node::databases::entries;
 use node::databases::mariadb::{Layout, option, option_name};
 
@@ -158,7 +158,7 @@ impl Files {
 
     /// Returns the path of the file.
     pub(super) fn generate(&self, name: &str, content: &str) -> DriverResult<String> {
-        node::atomic_files::create_folder(&self.run, 0o755).map_err(text)?;
+        machine::atomic_files::create_folder(&self.run, 0o755).map_err(text)?;
         let path = self.run.join(name);
         self.account.write(&path, content).map(|_| path.display().to_string())
     }
@@ -179,8 +179,10 @@ impl Files {
         let path = self.layout.data.join(UNAPPLIED);
         let change = move || match may_have {
             true if path.exists() => Ok(()),
-            true => node::atomic_files::write_atomic(&path, b"After a restart, this copy may lack commits.\n", 0o644),
-            false => node::atomic_files::remove(&path).map(drop),
+            true => {
+                machine::atomic_files::write_atomic(&path, b"After a restart, this copy may lack commits.\n", 0o644)
+            }
+            false => machine::atomic_files::remove(&path).map(drop),
         };
         off_loop(change).await.map_err(text)
     }

@@ -126,7 +126,7 @@ impl Files {
 
     /// Returns whether the file has changed.
     pub(super) fn generate(&self, name: &str, content: &str) -> DriverResult<bool> {
-        node::atomic_files::create_folder(&self.run, 0o755).map_err(text)?;
+        machine::atomic_files::create_folder(&self.run, 0o755).map_err(text)?;
         self.account.write(&self.run.join(name), content)
     }
 

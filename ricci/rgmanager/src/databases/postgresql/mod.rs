@@ -24,10 +24,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use engine::database::{Job, Position, Role};
+use machine::atomic_files::off_loop;
 use model::conf::services::databases::Database;
 use model::ids::{NodeId, NodeName, Time};
 use model::status::ServerVersion;
-use node::atomic_files::off_loop;
 use node::databases::postgresql::{Layout, VERSION_MIN, data_version, last_setting, setting};
 use node::databases::{Contents, beside};
 use postgres_protocol::escape::{escape_identifier, escape_literal};

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use machine::atomic_files::{self, off_loop};
 use model::conf::services::databases::Database;
 use model::ids::NodeName;
-use node::atomic_files::{self, off_loop};
 use node::databases::redis::Layout;
 use node::databases::{entries, set_aside};
 use tokio::sync::Mutex;

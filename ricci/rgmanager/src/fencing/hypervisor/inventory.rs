@@ -101,7 +101,7 @@ impl Api {
         let config = if is_on(device, "ssl_insecure") {
             tls::unverified()
         } else {
-            node::atomic_files::off_loop(tls::verified).await
+            machine::atomic_files::off_loop(tls::verified).await
         };
         Some(Self { tls: TlsConnector::from(Arc::new(config.ok()?)), host: host.to_owned(), port, address })
     }

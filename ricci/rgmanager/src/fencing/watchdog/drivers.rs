@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use node::process::capture;
+use machine::process::capture;
 
 const MODPROBE_WAIT: Duration = Duration::from_secs(20);
 
@@ -45,7 +45,7 @@ pub(super) fn unloaded(root: &Path) -> Option<Module> {
 
 /// Loads that driver by its name, which a blacklist does not prevent, and softdog if there is still no watchdog.
 pub(crate) async fn load() {
-    if let Some(module) = node::atomic_files::off_loop(|| unloaded(Path::new("/"))).await {
+    if let Some(module) = machine::atomic_files::off_loop(|| unloaded(Path::new("/"))).await {
         modprobe(&module.name).await;
     }
     if entries(Path::new("/sys/class/watchdog")).next().is_none() {

@@ -8,10 +8,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use engine::WatchdogDevice;
+use machine::clock::millis;
 use node::fencing::watchdog::monotonic_ms;
 use serde::{Deserialize, Serialize};
-
-use crate::machine::clock::millis;
 
 /// The file is overwritten in place with this length, which cannot fail when `/run` is full.
 const BYTES: usize = 2048;

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use machine::systemd;
 use management::health::diagnosis::facts::{ProgramFault, ProgramProblem};
 use model::agents::{mapping, servers};
 use model::conf::services::start_order;
 use model::conf::types::{Conf, Node, Resource};
 
 use super::{LIMIT, output};
-use crate::resources::systemd;
 
 /// A second mount destroys these.
 const EXCLUSIVE_TYPES: [&str; 5] = ["btrfs", "ext2", "ext3", "ext4", "xfs"];

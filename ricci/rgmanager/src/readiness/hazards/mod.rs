@@ -6,15 +6,14 @@ mod boot;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use machine::ping::ping;
+use machine::process::capture;
 use management::health::diagnosis::facts::{ConfFile, Interface, NodeFacts, Outline};
 use model::conf::types::{Conf, Node};
 use model::ids::NodeName;
 use node::corosync::query::{self, NodeLinks};
-use node::process::capture;
 use serde_json::Value;
 use tokio::task::JoinSet;
-
-use crate::connectivity::ping::ping;
 
 /// Time limit of each source.
 const LIMIT: Duration = Duration::from_secs(3);

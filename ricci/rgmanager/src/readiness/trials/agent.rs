@@ -4,11 +4,11 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use engine::Operation;
+use machine::process::Run;
 use model::agents::footprint::{FootprintItem, parse_address, things};
 use model::conf::services::start_order::start_order;
 use model::sentence;
 use model::status::CheckCode;
-use node::process::Run;
 
 use super::own_test::lacks_network;
 use super::read_only::{SkipReason, TestResult, WITHOUT_NETWORK, judge};

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use machine::netlink;
 use node::corosync::conf;
 
 use super::Trial;
 use super::as_user::shell;
-use crate::machine::netlink;
 
 const HOSTS_MAX: usize = 8;
 const NAME_MAX: usize = 253;

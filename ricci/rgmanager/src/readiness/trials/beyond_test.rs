@@ -5,12 +5,12 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, UdpSocket};
 use std::path::Path;
 
+use machine::systemd::Launch;
 use model::sentence;
 use model::status::CheckCode;
 
 use super::unit::is_denied;
 use super::{Step, fails};
-use crate::resources::systemd::Launch;
 
 const SERVERS: [&str; 6] = ["apache2", "apache2ctl", "apachectl", "haproxy", "httpd", "nginx"];
 

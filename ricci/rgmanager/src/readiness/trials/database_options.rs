@@ -1,10 +1,10 @@
 //! Compares the option files of a MariaDB standby with those of the primary. The other servers have one configuration
 //! for all copies.
 
+use machine::atomic_files::off_loop;
 use model::conf::services::databases::DatabaseKind;
 use model::sentence;
 use model::status::CheckCode;
-use node::atomic_files::off_loop;
 
 use super::{Role, Trial, TrialCheck, TrialOutcome};
 use crate::databases::OptionFiles;

@@ -3,11 +3,11 @@
 
 use std::time::SystemTime;
 
+use machine::clock;
 use model::conf::services::start_order::start_order;
 use model::ids::{ResourceName, Time};
 
 use super::{Trial, TrialOutcome};
-use crate::machine::clock;
 use crate::resources::output::quoted_settings;
 
 impl Trial {

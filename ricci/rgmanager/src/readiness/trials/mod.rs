@@ -30,6 +30,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use engine::{Operation, RunId};
+use machine::process::ProgramOutput;
 use management::formats::passwords::Passwords;
 use model::agents::footprint::{FootprintItem, things};
 use model::conf::services::replicated;
@@ -39,11 +40,9 @@ use model::ids::{NodeName, ResourceName, Time};
 use model::sentence;
 use model::sentence::{Sentence, Text};
 use model::status::CheckCode;
-use node::process::ProgramOutput;
 
 pub(crate) use self::outcome::{ServiceNeeds, TrialCheck, TrialOutcome};
 use self::read_only::SkipReason;
-use crate::machine::cgroup::Cgroups;
 use crate::resources::agents::Runs;
 use crate::resources::output::masking::mask_log;
 use crate::resources::output::server_passwords::Settings;
@@ -51,6 +50,7 @@ use crate::resources::paths::SystemPaths;
 use crate::resources::plan::plan;
 use crate::resources::run::{RunSpec, Runner};
 use crate::resources::timeouts::Times;
+use machine::cgroup::Cgroups;
 
 /// A trial that takes longer has no result.
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
@@ -102,7 +102,7 @@ struct Step<'a> {
 
 /// `None`: the program cannot be run. The trial reports that.
 async fn run(program: &str, arguments: &[&str]) -> Option<ProgramOutput> {
-    let ended = node::process::capture(program, arguments, LIMIT).await;
+    let ended = machine::process::capture(program, arguments, LIMIT).await;
     ended.inspect_err(|_| _ = UNAVAILABLE.try_with(|all| all.borrow_mut().insert(program.to_owned()))).ok()
 }
 
@@ -162,7 +162,7 @@ impl Trial {
         }
         self.network(outcome).await;
         self.database_options(outcome).await;
-        outcome.add(node::atomic_files::off_loop(programs::full_folder).await);
+        outcome.add(machine::atomic_files::off_loop(programs::full_folder).await);
         let unavailable = |program| sentence!("what needs {program}, because it cannot be run", program);
         outcome.add(
             UNAVAILABLE

@@ -7,6 +7,7 @@ use std::os::fd::AsFd;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use machine::{cgroup, links, netlink};
 use model::agents::footprint::{FootprintItem, things};
 use model::agents::servers::unit_of;
 use model::conf::services::start_order::start_order;
@@ -17,9 +18,8 @@ use tokio::net::TcpSocket;
 
 use super::outcome::{ServiceNeeds, TrialCheck, TrialOutcome, blocked};
 use super::{Role, Trial, run};
-use crate::machine::{cgroup, links, netlink};
 use crate::resources::output::ports;
-use crate::resources::systemd::ServerRecord;
+use crate::resources::units::ServerRecord;
 
 /// The kernel sends a connection request three times in this time.
 const CONNECT_WAIT: Duration = Duration::from_secs(4);

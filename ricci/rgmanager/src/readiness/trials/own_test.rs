@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use engine::Operation;
+use machine::systemd::{Command, Launch};
 use management::formats::{commands, quotes};
 use model::sentence;
 use model::sentence::Sentence;
@@ -16,7 +17,6 @@ use super::{LIMIT, Step, beyond_test, fails};
 use crate::resources::output::cause::cause;
 use crate::resources::output::quoted_settings;
 use crate::resources::output::server_passwords::Settings;
-use crate::resources::systemd::{Command, Launch};
 
 /// A test that ends without a result after this time has timed out.
 const SLOW: Duration = Duration::from_secs(25);

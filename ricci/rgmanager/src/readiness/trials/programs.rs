@@ -4,19 +4,19 @@
 use std::path::Path;
 use std::time::SystemTime;
 
+use machine::process::ProgramOutput;
+use machine::systemd::Launch;
 use model::agents::footprint::{FootprintItem, things};
 use model::conf::services::start_order::start_order;
 use model::sentence;
 use model::sentence::Sentence;
 use model::status::CheckCode;
-use node::process::ProgramOutput;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 
 use super::as_user::output_as;
 use super::outcome::TrialCheck;
 use super::read_only::SkipReason;
 use super::{Step, fails, run};
-use crate::resources::systemd::Launch;
 
 /// Where packages and administrators install files. Elsewhere, an earlier resource may provide them.
 const INSTALLED: [&str; 6] = ["/bin", "/etc", "/lib", "/opt", "/sbin", "/usr"];

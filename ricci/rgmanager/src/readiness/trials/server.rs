@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use machine::systemd::{Bus, BusError, Command, Launch, Server, redirects, unit_of_script};
 use model::sentence;
 use model::status::CheckCode;
 
 use super::Step;
-use crate::resources::systemd::{Bus, BusError, Command, Launch, Server, redirects, unit_of_script};
 
 impl Step<'_> {
     /// The unit under its real name, and the services for which it stands.

@@ -1,9 +1,9 @@
 //! The servers that can test their own settings, and how. `real_servers::settings` tries each row with a typo.
 
+use machine::systemd::Command;
 use model::conf::services::service_files::matches;
 
 use self::Test::{Flag, Line};
-use crate::resources::systemd::Command;
 
 #[derive(Clone, Copy)]
 enum Test {

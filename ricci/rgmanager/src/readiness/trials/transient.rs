@@ -6,12 +6,12 @@
 
 use std::path::{Path, PathBuf};
 
+use machine::systemd::Launch;
 use model::sentence;
 
 use super::read_only::{SkipReason, TestResult, judge};
 use super::{Step, fails, run};
 use crate::resources::output::quoted_settings;
-use crate::resources::systemd::Launch;
 
 const OPTIONS: [&str; 8] = [
     "--quiet",

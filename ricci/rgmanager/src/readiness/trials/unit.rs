@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
+use machine::systemd::{Bus, BusError, Command, Condition, Launch, Unit};
 use model::sentence;
 use model::status::CheckCode;
 
 use super::programs::is_installed;
 use super::{Step, fails, run};
-use crate::resources::systemd::{Bus, BusError, Command, Condition, Launch, Unit};
 
 /// Their first operand is a script, wherever it lies.
 const INTERPRETERS: [&str; 8] = ["sh", "bash", "perl", "python", "ruby", "node", "php", "java"];

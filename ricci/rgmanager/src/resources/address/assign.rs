@@ -3,9 +3,7 @@
 use std::io;
 use std::net::Ipv4Addr;
 
-use crate::machine::netlink::{
-    self, AF_INET, OwnAddress, REQUEST, RTM_GETROUTE, ask, attribute, attributes, number_u32,
-};
+use machine::netlink::{self, AF_INET, OwnAddress, REQUEST, RTM_GETROUTE, ask, attribute, attributes, number_u32};
 
 const RTA_DST: u16 = 1;
 const RTA_OIF: u16 = 4;

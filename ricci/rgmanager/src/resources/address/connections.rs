@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 
+use machine::netlink::{AF_INET, AF_INET6, CHANGE, DUMP, ask, attributes, number_u32};
 use rustix::io::Errno;
 use rustix::net::netlink::SOCK_DIAG;
 
 use super::process_sockets;
-use crate::machine::netlink::{AF_INET, AF_INET6, CHANGE, DUMP, ask, attributes, number_u32};
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const SOCK_DESTROY: u16 = 21;

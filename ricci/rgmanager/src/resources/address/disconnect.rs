@@ -4,13 +4,13 @@
 use std::io;
 use std::net::IpAddr;
 
+use machine::atomic_files::off_loop;
+use machine::netlink;
 use model::agents::footprint::parse_address;
-use node::atomic_files::off_loop;
 
 use super::connections::{self, Connection};
 use super::firewall::Hold;
 use super::{probe, remove};
-use crate::machine::netlink;
 use crate::resources::run::{RunSpec, Runner};
 
 fn address_of(spec: &RunSpec) -> Option<IpAddr> {

@@ -3,10 +3,8 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use node::process::{self, Program, Termination};
+use machine::process::{self, Program, Termination, essentials};
 use tokio_util::sync::CancellationToken;
-
-use crate::resources::run::essentials;
 
 const NFT: &str = "/usr/sbin/nft";
 /// `nft` takes a few milliseconds.

@@ -29,10 +29,11 @@ use self::firewall::Hold;
 use self::late_connections::PacketCapture;
 pub(crate) use self::remove::{is_gone, remove_at_once, remove_leftover};
 use super::paths::AGENT_STATE;
-use super::run::{RunSpec, Runner, essentials};
-use crate::machine::netlink;
-use node::atomic_files::off_loop;
-use node::process::{self, Program, Termination};
+use super::run::{RunSpec, Runner};
+use machine::atomic_files::off_loop;
+use machine::netlink;
+use machine::process::essentials;
+use machine::process::{self, Program, Termination};
 
 /// Time for responses that the server has started. New connections wait meanwhile.
 const ANSWERS_LIMIT: Duration = Duration::from_secs(1);

@@ -8,16 +8,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use engine::Operation;
+use machine::links;
+use machine::process::{self, ProcessResult, Program, Termination, essentials};
 use model::agents::footprint::parse_address;
 use model::conf::services::addresses::{AddressUse, address_uses};
 use model::conf::{Finding, LoadedConf, load};
+use node::corosync::query;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::machine::links;
-use crate::resources::run::{OCF_ERR_GENERIC, OCF_NOT_RUNNING, OCF_SUCCESS, RunSpec, Runner, essentials};
-use node::corosync::query;
-use node::process::{self, ProcessResult, Program, Termination};
+use crate::resources::run::{OCF_ERR_GENERIC, OCF_NOT_RUNNING, OCF_SUCCESS, RunSpec, Runner};
 
 /// `ping -w 1` ends after a second.
 const PING_TIMEOUT: Duration = Duration::from_secs(3);

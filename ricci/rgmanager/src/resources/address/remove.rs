@@ -6,9 +6,9 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsFd as _;
 
+use machine::netlink::{self, Link, OwnAddress};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-use crate::machine::netlink::{self, Link, OwnAddress};
 use crate::resources::address::{disconnect, probe};
 use crate::resources::run::RunSpec;
 

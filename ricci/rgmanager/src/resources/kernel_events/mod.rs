@@ -17,6 +17,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use machine::cgroup::Cgroups;
+use machine::links;
+use machine::systemd::path_of;
 use model::agents::mapping::{self, Runner};
 use model::conf::services::start_order;
 use model::conf::types::{Conf, Resource};
@@ -26,13 +29,10 @@ use model::status::{ClusterStatus, ResourceState, ServiceStatus};
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use tokio::sync::{broadcast, mpsc, watch};
 
+use super::units::{LASTING, ServerRecord};
 use mounts::Mounts;
 use netlink::Netlink;
 use processes::Processes;
-
-use super::systemd::{LASTING, ServerRecord, path_of};
-use crate::machine::cgroup::Cgroups;
-use crate::machine::links;
 
 /// Maximum queued notices. Excess notices are dropped, and the regular checks find the failure.
 const NOTICES_MAX: usize = 256;

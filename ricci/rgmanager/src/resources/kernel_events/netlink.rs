@@ -7,12 +7,11 @@ use std::io;
 use std::net::IpAddr;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
-use rustix::net::netlink::SocketAddrNetlink;
-use rustix::net::{AddressFamily, RecvFlags, SocketFlags, SocketType, bind, recv, socket_with};
-
-use crate::machine::netlink::{
+use machine::netlink::{
     DATAGRAM_MAX, Link, OwnAddress, RTM_DELADDR, RTM_DELLINK, RTM_NEWADDR, RTM_NEWLINK, messages, number_u32,
 };
+use rustix::net::netlink::SocketAddrNetlink;
+use rustix::net::{AddressFamily, RecvFlags, SocketFlags, SocketType, bind, recv, socket_with};
 
 /// Groups of rtnetlink: links, IPv4 addresses, IPv6 addresses (RTMGRP_*).
 const GROUPS: u32 = 0x1 | 0x10 | 0x100;
@@ -85,7 +84,7 @@ fn read_datagram(datagram: &[u8], links: &mut BTreeMap<u32, bool>, told: &mut Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::netlink::{IFF_RUNNING, IFF_UP};
+    use machine::netlink::{IFF_RUNNING, IFF_UP};
 
     fn message(kind: u16, body: &[u8]) -> Vec<u8> {
         let mut bytes = u32::try_from(16 + body.len()).unwrap().to_ne_bytes().to_vec();

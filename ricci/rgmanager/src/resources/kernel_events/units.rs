@@ -10,13 +10,13 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use machine::systemd::{UNITS_PATH, path_of};
 use tokio::sync::{mpsc, watch};
 use zbus::connection::Builder;
 use zbus::message::{Message, Type};
 use zbus::{Connection, MatchRule, MessageStream, Variant};
 
 use super::{FailedJob, NodeChange, ResourceNotice, WatchState};
-use crate::resources::systemd::{UNITS_PATH, path_of};
 
 const SYSTEMD: &str = "org.freedesktop.systemd1";
 const MANAGER: &str = "org.freedesktop.systemd1.Manager";

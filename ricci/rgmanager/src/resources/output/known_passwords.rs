@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use machine::mutex::lock;
 use management::formats::passwords::Passwords;
 
 use crate::resources::output::server_passwords::Settings;
-use crate::resources::run::lock;
 
 const READ_LIMIT: Duration = Duration::from_secs(15);
 /// How long a failure waits for the edits since the last reading.

@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use machine::process::{self, Program, essentials};
 use tokio_util::sync::CancellationToken;
-
-use crate::resources::run::essentials;
-use node::process::{self, Program};
 
 /// The recovery of the service waits meanwhile.
 const WAIT: Duration = Duration::from_secs(2);

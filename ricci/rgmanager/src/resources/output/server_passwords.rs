@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use machine::systemd::{self, Bus, Launch};
 use management::formats::passwords::Passwords;
 
 use crate::resources::run::{RunSpec, Runner};
-use crate::resources::systemd::{self, Bus, Launch};
 
 /// Arguments: paths. Prints the small text files, without comments and programs. Only folders of /etc are searched.
 const READ: &str = r#"for path; do
@@ -84,7 +84,7 @@ impl Settings {
         let paths: BTreeSet<&str> = named.filter(|path| path.starts_with('/')).collect();
         if !paths.is_empty() {
             let arguments: Vec<&str> = ["-c", READ, "sh"].into_iter().chain(paths).collect();
-            match node::process::capture("sh", &arguments, limit.saturating_sub(begun.elapsed())).await {
+            match machine::process::capture("sh", &arguments, limit.saturating_sub(begun.elapsed())).await {
                 Ok(ended) => text = format!("{text}\n{}", ended.stdout),
                 Err(error) => {
                     tracing::warn!("cannot search settings for passwords: {}", model::chain(&error));
@@ -92,6 +92,6 @@ impl Settings {
                 }
             }
         }
-        Ok(node::atomic_files::off_loop(move || Passwords::in_settings(&text)).await)
+        Ok(machine::atomic_files::off_loop(move || Passwords::in_settings(&text)).await)
     }
 }

@@ -27,8 +27,9 @@ use self::view::Notice;
 pub(crate) use self::view::View;
 use crate::resources::agents::Runs;
 use crate::resources::output::server_passwords::Settings;
-use crate::resources::run::{RunResult, lock};
+use crate::resources::run::RunResult;
 use crate::resources::timeouts::Times;
+use machine::mutex::lock;
 
 /// Time limit for the delivery of an attribute. It can take as long as corosync needs to form a new ring.
 const DELIVERY_LIMIT: Duration = Duration::from_secs(30);

@@ -97,7 +97,7 @@ impl Files {
             if name.len() == 24 && name.get(8..) < needed && note.exists() && self.is_cramped() {
                 [&path, &note]
                     .into_iter()
-                    .try_for_each(|path| node::atomic_files::remove(path).map(drop).map_err(text))?;
+                    .try_for_each(|path| machine::atomic_files::remove(path).map(drop).map_err(text))?;
             }
         }
         Ok(())
@@ -142,7 +142,7 @@ impl Pgbackrest {
             self.push(&path).await?;
             // The server may have deleted the file and its note.
             drop(std::fs::rename(files.archive_note(&name, "ready"), files.archive_note(&name, "done")));
-            node::atomic_files::remove(&path).map_err(text)?;
+            machine::atomic_files::remove(&path).map_err(text)?;
             files.make_room().await?;
         }
         Ok(true)

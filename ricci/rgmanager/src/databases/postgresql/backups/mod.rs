@@ -87,7 +87,7 @@ impl Files {
         match Pgbackrest::new(self, &ctx.job.database, &ctx.surroundings.secrets, CONFIG) {
             Ok(program) => program.configure(),
             Err(_) => {
-                node::atomic_files::remove(&self.run.join(CONFIG)).map(drop).map_err(crate::databases::folder::text)
+                machine::atomic_files::remove(&self.run.join(CONFIG)).map(drop).map_err(crate::databases::folder::text)
             }
         }
     }
@@ -132,7 +132,8 @@ impl Files {
         let histories = all.iter().rev().filter(|path| path.extension().is_some_and(|it| it == "history"));
         let mut skipped =
             histories.take_while(|path| self.account.read(path).is_some_and(|it| it == TAKEN || it.is_empty()));
-        skipped.try_for_each(|path| node::atomic_files::remove(path).map(drop).map_err(crate::databases::folder::text))
+        skipped
+            .try_for_each(|path| machine::atomic_files::remove(path).map(drop).map_err(crate::databases::folder::text))
     }
 }
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 use aws_lc_rs::{digest, hmac, pbkdf2};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use machine::atomic_files::off_loop;
 use model::conf::services::databases::Database;
-use node::atomic_files::off_loop;
 use node::databases::beside;
 use postgres_protocol::escape::escape_literal;
 
@@ -39,7 +39,8 @@ fn release_note(database: &Database) -> PathBuf {
 
 /// The data leaves the cluster, and may return.
 pub(in crate::databases::postgresql) fn note_release(database: &Database) {
-    if let Err(why) = node::atomic_files::write_atomic(&release_note(database), heading(database).as_bytes(), 0o600) {
+    if let Err(why) = machine::atomic_files::write_atomic(&release_note(database), heading(database).as_bytes(), 0o600)
+    {
         tracing::warn!("database {}: {why}", database.name);
     }
 }

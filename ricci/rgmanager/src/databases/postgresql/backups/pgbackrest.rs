@@ -167,7 +167,7 @@ impl Pgbackrest {
             let _ = writeln!(content, "[global:archive-push]\nprotocol-timeout={PUSH_TIMEOUT_S}");
         }
         let _ = writeln!(content, "[{}]\npg1-path={}", self.stanza, self.files.data());
-        node::atomic_files::create_folder(&self.files.run, 0o755).map_err(text)?;
+        machine::atomic_files::create_folder(&self.files.run, 0o755).map_err(text)?;
         // The umask of ricci would lock out the account of the server.
         let open = |folder| std::fs::set_permissions(folder, std::fs::Permissions::from_mode(0o755));
         self.files.run.ancestors().take(2).try_for_each(open).map_err(text)?;
@@ -334,7 +334,7 @@ impl Pgbackrest {
     async fn read(&self, options: &[&str]) -> DriverResult<Option<Archive>> {
         let Some(mut archive) = self.info().await? else { return Ok(None) };
         let (listed, files) = (super::now(), self.list(&archive, options).await?);
-        let mut archive = node::atomic_files::off_loop(move || archive.read_files(&files).map(|()| archive)).await?;
+        let mut archive = machine::atomic_files::off_loop(move || archive.read_files(&files).map(|()| archive)).await?;
         // Each file takes a process and a connection, and the newest history is nearly always needed.
         let (id, newest) = (archive.id.clone(), archive.timelines.last().copied());
         let ahead = async {
@@ -369,7 +369,7 @@ impl Pgbackrest {
     /// Two processes that archive one file would write the same temporary file.
     pub(super) async fn lock_pushes(&self) -> DriverResult<std::fs::File> {
         let lock = std::fs::File::create(self.files.run.join("fill.lock")).map_err(text)?;
-        node::atomic_files::off_loop(move || lock.lock().map(|()| lock)).await.map_err(text)
+        machine::atomic_files::off_loop(move || lock.lock().map(|()| lock)).await.map_err(text)
     }
 
     /// Archives the missing files that the history of `timeline` needs, as far as this copy has them and

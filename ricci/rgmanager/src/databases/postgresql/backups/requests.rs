@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use machine::atomic_files::off_loop;
 use management::setup::databases::backups::{
     Catalog, RepositoryFacts, RestoreOptions, WorkKind, WorkState, state_text,
 };
@@ -13,7 +14,6 @@ use model::conf::services::databases::Database;
 use model::ids::Time;
 use model::sentence;
 use model::sentence::{Sentence, Text};
-use node::atomic_files::off_loop;
 use node::databases::postgresql::Layout;
 use node::secrets::Secrets;
 use tokio::sync::{Mutex, watch};

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
+use machine::atomic_files::off_loop;
 use management::setup::databases::backups::Writer;
 use model::conf::services::backups::{PREFIX, Schedule};
 use model::conf::services::databases::Database;
 use model::ids::Time;
 use model::status::{BackupFailure, BackupStatus};
-use node::atomic_files::off_loop;
 use tokio::time::sleep;
 
 use super::archiver_status::ask_archiver;

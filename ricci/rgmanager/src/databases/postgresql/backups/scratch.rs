@@ -92,7 +92,7 @@ impl Files {
     }
 
     fn try_lock(&self, purpose: ScratchPurpose) -> Option<File> {
-        node::atomic_files::create_folder(&self.run, 0o755).ok()?;
+        machine::atomic_files::create_folder(&self.run, 0o755).ok()?;
         File::create(self.run.join(format!("{}.lock", purpose.suffix()))).ok().filter(|file| file.try_lock().is_ok())
     }
 

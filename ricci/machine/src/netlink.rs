@@ -1,0 +1,249 @@
+//! The kernel's netlink protocol: requests, messages and attributes, and the addresses and links of this node.
+//!
+//! Used by `links`, `address`, `kernel_events` and `alarms`. Always queries the current state and stores nothing.
+
+use std::io;
+use std::net::IpAddr;
+
+use model::conf::services::addresses::is_in_subnet;
+use rustix::net::netlink::SocketAddrNetlink;
+use rustix::net::{AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, recv, sendto, socket_with};
+
+pub const RTM_NEWLINK: u16 = 16;
+pub const RTM_DELLINK: u16 = 17;
+const RTM_GETLINK: u16 = 18;
+pub const RTM_NEWADDR: u16 = 20;
+pub const RTM_DELADDR: u16 = 21;
+const RTM_GETADDR: u16 = 22;
+pub const RTM_GETROUTE: u16 = 26;
+const NLMSG_ERROR: u16 = 2;
+const NLMSG_DONE: u16 = 3;
+/// NLM_F_REQUEST; with NLM_F_DUMP; with NLM_F_ACK; with that and NLM_F_CREATE | NLM_F_EXCL.
+pub const REQUEST: u16 = 0x1;
+pub const DUMP: u16 = 0x301;
+pub const CHANGE: u16 = 0x5;
+const CREATE: u16 = 0x605;
+pub const AF_INET: u8 = 2;
+pub const AF_INET6: u8 = 10;
+const IFA_ADDRESS: u16 = 1;
+const IFA_LOCAL: u16 = 2;
+const IFA_BROADCAST: u16 = 4;
+const IFA_F_SECONDARY: u8 = 0x1;
+const IFLA_ADDRESS: u16 = 1;
+const IFLA_IFNAME: u16 = 3;
+const IFLA_LINK: u16 = 5;
+const IFLA_MASTER: u16 = 10;
+const IFLA_LINKINFO: u16 = 18;
+const IFLA_LINK_NETNSID: u16 = 37;
+const IFLA_INFO_KIND: u16 = 1;
+pub const IFF_UP: u32 = 0x1;
+const IFF_LOOPBACK: u32 = 0x8;
+pub const IFF_RUNNING: u32 = 0x40;
+const IFF_NOARP: u32 = 0x80;
+const ARPHRD_ETHER: u16 = 1;
+/// The maximum size of a kernel datagram.
+pub const DATAGRAM_MAX: usize = 32 * 1024;
+/// Sizes of the fixed parts of address and link messages. A request with zeros in them selects everything.
+const ADDRESS_BODY: usize = 8;
+const LINK_BODY: usize = 16;
+
+/// An address of this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OwnAddress {
+    pub address: IpAddr,
+    pub prefix: u8,
+    /// The index of its link.
+    pub index: u32,
+    /// The link had an IPv4 address in the same subnet before.
+    pub is_secondary: bool,
+}
+
+impl OwnAddress {
+    /// From the body of an address message. The local address is the one that an agent sets; on links without a peer
+    /// both attributes name it.
+    pub fn read(body: &[u8]) -> Option<Self> {
+        let value = |wanted| attributes(body, ADDRESS_BODY).find(|(kind, _)| *kind == wanted).map(|(_, value)| value);
+        let bytes = value(IFA_LOCAL).or_else(|| value(IFA_ADDRESS))?;
+        let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+        let address = v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()?;
+        let is_secondary = address.is_ipv4() && body.get(2)? & IFA_F_SECONDARY != 0;
+        Some(Self { address, prefix: *body.get(1)?, index: number_u32(body, 4)?, is_secondary })
+    }
+
+    /// Whether the subnet of this address contains `other`.
+    pub fn is_in_subnet(&self, other: IpAddr) -> bool {
+        is_in_subnet(other, self.address, self.prefix)
+    }
+
+    /// Whether the kernel would remove other addresses with this one, unless `promote_secondaries` is set.
+    pub fn has_secondaries(&self, all: &[Self]) -> bool {
+        let follows =
+            |other: &Self| other.is_secondary && other.index == self.index && self.is_in_subnet(other.address);
+        !self.is_secondary && all.iter().any(follows)
+    }
+
+    fn message(&self) -> Vec<u8> {
+        let mut body = vec![if self.address.is_ipv4() { AF_INET } else { AF_INET6 }, self.prefix, 0, 0];
+        body.extend(self.index.to_ne_bytes());
+        body.extend([IFA_LOCAL, IFA_ADDRESS].into_iter().flat_map(|kind| attribute(kind, self.address)));
+        body
+    }
+}
+
+/// A network link of this node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Link {
+    pub index: u32,
+    pub name: String,
+    /// Such as `bridge` or `veth`; empty for hardware.
+    pub driver: String,
+    /// The bridge or bond that it is a port of.
+    pub master: Option<u32>,
+    /// The link that a VLAN is on, or the other end of a veth, if that is in this network namespace.
+    pub parent: Option<u32>,
+    /// Set if it has an Ethernet address.
+    pub hardware: Option<[u8; 6]>,
+    kind: u16,
+    flags: u32,
+}
+
+impl Link {
+    /// From the body of a link message.
+    pub fn read(body: &[u8]) -> Option<Self> {
+        let index = number_u32(body, 4)?;
+        let value = |wanted| attributes(body, LINK_BODY).find(|(kind, _)| *kind == wanted).map(|(_, value)| value);
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end_matches('\0').to_owned();
+        let driver =
+            value(IFLA_LINKINFO).and_then(|info| attributes(info, 0).find(|(kind, _)| *kind == IFLA_INFO_KIND));
+        let number = |wanted| number_u32(value(wanted)?, 0);
+        Some(Self {
+            index,
+            name: value(IFLA_IFNAME).map_or_else(|| format!("number {index}"), text),
+            driver: driver.map(|(_, name)| text(name)).unwrap_or_default(),
+            master: number(IFLA_MASTER),
+            parent: number(IFLA_LINK).filter(|_| value(IFLA_LINK_NETNSID).is_none()),
+            hardware: value(IFLA_ADDRESS).and_then(|bytes| bytes.try_into().ok()),
+            kind: number_u16(body, 2)?,
+            flags: number_u32(body, 8)?,
+        })
+    }
+
+    pub fn is_up(&self) -> bool {
+        self.flags & IFF_UP != 0
+    }
+
+    /// Counts the link as without a carrier.
+    pub(super) fn cut_off(&mut self) {
+        self.flags &= !IFF_RUNNING;
+    }
+
+    /// The link is up and has a carrier.
+    pub fn works(&self) -> bool {
+        self.flags & (IFF_UP | IFF_RUNNING) == IFF_UP | IFF_RUNNING
+    }
+
+    pub fn is_ethernet(&self) -> bool {
+        self.kind == ARPHRD_ETHER
+    }
+
+    /// Whether other machines find addresses on this link by ARP or neighbour discovery.
+    pub fn has_neighbours(&self) -> bool {
+        self.flags & (IFF_LOOPBACK | IFF_NOARP) == 0
+    }
+}
+
+/// All addresses of this node.
+pub fn addresses() -> io::Result<Vec<OwnAddress>> {
+    let mut found = Vec::new();
+    ask(None, (RTM_GETADDR, DUMP), &[0; ADDRESS_BODY], |body| found.extend(OwnAddress::read(body)))?;
+    Ok(found)
+}
+
+/// All links of this node.
+pub fn links() -> io::Result<Vec<Link>> {
+    let mut found = Vec::new();
+    ask(None, (RTM_GETLINK, DUMP), &[0; LINK_BODY], |body| found.extend(Link::read(body)))?;
+    Ok(found)
+}
+
+/// Gives this node an address.
+pub fn add(address: &OwnAddress, broadcast: Option<IpAddr>) -> io::Result<()> {
+    let mut body = address.message();
+    body.extend(broadcast.into_iter().flat_map(|broadcast| attribute(IFA_BROADCAST, broadcast)));
+    ask(None, (RTM_NEWADDR, CREATE), &body, |_| {})
+}
+
+/// Removes an address from this node.
+pub fn remove(address: &OwnAddress) -> io::Result<()> {
+    ask(None, (RTM_DELADDR, CHANGE), &address.message(), |_| {})
+}
+
+/// An attribute whose value is an address.
+pub fn attribute(kind: u16, address: IpAddr) -> Vec<u8> {
+    let (length, value): (u16, Vec<u8>) = match address {
+        IpAddr::V4(address) => (8, address.octets().into()),
+        IpAddr::V6(address) => (20, address.octets().into()),
+    };
+    [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &value].concat()
+}
+
+/// Sends a netlink request with the given type and flags, and reads the replies. The default protocol is NETLINK_ROUTE.
+pub fn ask(
+    protocol: Option<Protocol>,
+    (kind, flags): (u16, u16),
+    body: &[u8],
+    mut take: impl FnMut(&[u8]),
+) -> io::Result<()> {
+    let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC, protocol)?;
+    let length = 16 + body.len();
+    let mut question = u32::try_from(length).unwrap_or_default().to_ne_bytes().to_vec();
+    question.extend([kind.to_ne_bytes(), flags.to_ne_bytes()].concat());
+    question.resize(16, 0);
+    question.extend(body);
+    sendto(&socket, &question, SendFlags::empty(), &SocketAddrNetlink::new(0, 0))?;
+    let mut buffer = vec![0; DATAGRAM_MAX];
+    loop {
+        // The kernel queues its reply before the send returns, so there is no need to wait.
+        let (count, _) = recv(&socket, &mut buffer[..], RecvFlags::DONTWAIT)?;
+        for (kind, body) in messages(&buffer[..count]) {
+            match kind {
+                NLMSG_DONE => return Ok(()),
+                // Error code 0 acknowledges the change.
+                NLMSG_ERROR => match number_u32(body, 0).unwrap_or_default().cast_signed() {
+                    0 => return Ok(()),
+                    code => return Err(io::Error::from_raw_os_error(-code)),
+                },
+                _ => take(body),
+            }
+        }
+    }
+}
+
+/// Type and body of each message of a datagram. Each has a header of 16 bytes: length, type, flags, sequence, port.
+pub fn messages(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
+    std::iter::from_fn(move || {
+        let (length, kind) = (number_u32(rest, 0)? as usize, number_u16(rest, 4)?);
+        let body = rest.get(16..length)?;
+        rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
+        Some((kind, body))
+    })
+}
+
+/// Type and value of each attribute of a message, which begin after `from` bytes.
+pub fn attributes(body: &[u8], from: usize) -> impl Iterator<Item = (u16, &[u8])> {
+    let mut rest = body.get(from..).unwrap_or_default();
+    std::iter::from_fn(move || {
+        let (length, kind) = (usize::from(number_u16(rest, 0)?), number_u16(rest, 2)?);
+        let value = rest.get(4..length)?;
+        rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
+        Some((kind, value))
+    })
+}
+
+pub fn number_u32(bytes: &[u8], at: usize) -> Option<u32> {
+    Some(u32::from_ne_bytes(bytes.get(at..at + 4)?.try_into().ok()?))
+}
+
+pub(super) fn number_u16(bytes: &[u8], at: usize) -> Option<u16> {
+    Some(u16::from_ne_bytes(bytes.get(at..at + 2)?.try_into().ok()?))
+}

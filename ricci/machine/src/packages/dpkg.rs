@@ -1,0 +1,90 @@
+//! The package of some files, and whether dpkg is working on it. Reads dpkg's database, and starts no program.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use rustix::process::{FlockType, fcntl_getlk};
+
+const DATABASE: &str = "/var/lib/dpkg";
+
+/// A package passes through these from its prerm to the end of its postinst (dpkg(1), "Package states").
+const UNFINISHED: [&str; 3] = ["half-installed", "unpacked", "half-configured"];
+
+/// apt holds the first lock also between its runs of dpkg.
+pub fn is_working() -> bool {
+    let mut locks = ["lock-frontend", "lock"].into_iter().flat_map(|name| File::open(Path::new(DATABASE).join(name)));
+    locks.any(|file| fcntl_getlk(&file, &FlockType::WriteLock.into()).is_ok_and(|holder| holder.is_some()))
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    String::from_utf8_lossy(&fs::read(Path::new(DATABASE).join(path)).unwrap_or_default()).into_owned()
+}
+
+fn lists_any(list: &str, files: &[String]) -> bool {
+    // Packages name /lib or /usr/lib, which are the same folder.
+    let wanted: BTreeSet<&str> = files.iter().map(|path| path.trim_start_matches("/usr")).collect();
+    list.lines().any(|line| line != "/usr" && wanted.contains(line.trim_start_matches("/usr")))
+}
+
+/// The files and folders of the packages that have these files.
+pub fn package_files(files: &[String]) -> Vec<String> {
+    let all = fs::read_dir(Path::new(DATABASE).join("info")).into_iter().flatten().flatten().map(|file| file.path());
+    let lists = all.filter(|path| path.extension().is_some_and(|ending| ending == "list")).map(read);
+    lists
+        .filter(|list| lists_any(list, files))
+        .flat_map(|list| Vec::from_iter(list.lines().map(String::from)))
+        .collect()
+}
+
+/// The package of a plug-in can stop the server of another package.
+fn stops_any(script: &str, units: &[String]) -> bool {
+    let is_unit = |word: &str| units.iter().any(|unit| unit == word || unit.strip_suffix(".service") == Some(word));
+    script.lines().any(|line| line.contains("stop") && line.split([' ', '\t', '"', '\'', '/']).any(is_unit))
+}
+
+/// The package that has one of these files or stops one of these units, while it is being upgraded.
+pub fn working_on(files: &[String], units: &[String]) -> Option<String> {
+    if !is_working() {
+        return None;
+    }
+    // The journal first: dpkg deletes it after it has rewritten the status.
+    let journal = fs::read_dir(Path::new(DATABASE).join("updates")).into_iter().flatten().flatten();
+    let journal: BTreeSet<PathBuf> =
+        journal.map(|file| file.path()).filter(|path| path.extension().is_none()).collect();
+    let journal: Vec<String> = journal.iter().map(read).collect();
+    let status = read("status");
+    let is_related = |name: &str| {
+        let mut scripts =
+            ["prerm", "preinst", "postrm", "postinst"].into_iter().map(|it| read(format!("info/{name}.{it}")));
+        lists_any(&read(format!("info/{name}.list")), files) || scripts.any(|script| stops_any(&script, units))
+    };
+    let mut packages = unfinished([&status].into_iter().chain(&journal).map(String::as_str)).into_iter();
+    let found = packages.find(|(name, architecture)| is_related(name) || is_related(&format!("{name}:{architecture}")));
+    found.map(|(name, _)| name.to_owned())
+}
+
+/// Name and architecture of each unfinished package. Later entries replace earlier ones. Essential packages,
+/// such as the shell, stop no server.
+pub(super) fn unfinished<'a>(texts: impl IntoIterator<Item = &'a str>) -> Vec<(&'a str, &'a str)> {
+    let entry = |block: &'a str| {
+        let field = |name: &str| block.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+        field("Essential:").is_none_or(|value| value != "yes").then_some(())?;
+        Some(((field("Package:")?, field("Architecture:")?), field("Status:")?.rsplit(' ').next()?))
+    };
+    let states: BTreeMap<_, _> = texts.into_iter().flat_map(|text| text.split("\n\n")).filter_map(entry).collect();
+    states.into_iter().filter(|(_, state)| UNFINISHED.contains(state)).map(|(package, _)| package).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn journal_replaces_the_status() {
+        let entry = |name: &str, state: &str| format!("Package: {name}\nStatus: install {state}\nArchitecture: all\n");
+        let status = [entry("a", "ok installed"), entry("b", "ok unpacked"), entry("c", "ok unpacked")].join("\n");
+        let journal = [entry("a", "reinstreq half-installed"), entry("b", "ok installed")];
+        assert_eq!(unfinished([status.as_str(), &journal[0], &journal[1]]), [("a", "all"), ("c", "all")]);
+    }
+}

@@ -1,0 +1,81 @@
+//! Which packages have the files in /etc, the units and the servers. Reads dpkg's database; without one, none has.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use model::conf::services::service_files::FileSet;
+
+use crate::atomic_files::FileIdentity;
+use crate::mutex::lock;
+
+const STATUS: &str = "/var/lib/dpkg/status";
+/// Without a leading /usr, which packages may leave out.
+const INDEXED: [&str; 3] = ["/etc/", "/lib/systemd/system/", "/sbin/"];
+
+#[derive(Debug, Default)]
+pub struct Package {
+    pub source: String,
+    version: String,
+    architecture: String,
+}
+
+#[derive(Debug, Default)]
+pub struct Packages {
+    pub all: BTreeMap<String, Package>,
+    /// The packages of each file or folder.
+    pub paths: BTreeMap<String, BTreeSet<String>>,
+}
+
+pub(super) fn installed(status: &str) -> BTreeMap<String, Package> {
+    let package = |block: &str| {
+        let field = |name: &str| {
+            Some(block.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.to_owned())
+        };
+        let (name, version, architecture) = (field("Package:")?, field("Version:")?, field("Architecture:")?);
+        let source = field("Source:").unwrap_or_else(|| name.clone());
+        (!block.contains(" ok config-files\n")).then_some((name, Package { source, version, architecture }))
+    };
+    status.split("\n\n").filter_map(package).collect()
+}
+
+impl Packages {
+    /// Blocks after dpkg has run.
+    pub fn read() -> Arc<Self> {
+        static KEPT: Mutex<Option<(Option<FileIdentity>, Arc<Packages>)>> = Mutex::new(None);
+        let (mut kept, identity) = (lock(&KEPT), FileIdentity::of(Path::new(STATUS)));
+        kept.take_if(|(read, _)| *read != identity);
+        Arc::clone(&kept.get_or_insert_with(|| (identity, Arc::new(Self::index()))).1)
+    }
+
+    fn index() -> Self {
+        let all = installed(&String::from_utf8_lossy(&std::fs::read(STATUS).unwrap_or_default()));
+        let mut paths: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for (name, Package { architecture, .. }) in &all {
+            let read = |name: &str| std::fs::read(format!("/var/lib/dpkg/info/{name}.list"));
+            let list = read(name).or_else(|_| read(&format!("{name}:{architecture}"))).unwrap_or_default();
+            for path in String::from_utf8_lossy(&list).lines().map(|path| path.strip_prefix("/usr").unwrap_or(path)) {
+                if INDEXED.iter().any(|folder| path.starts_with(folder)) {
+                    paths.entry(path.to_owned()).or_default().insert(name.clone());
+                }
+            }
+        }
+        Self { all, paths }
+    }
+
+    pub fn of(&self, path: &str) -> impl Iterator<Item = &String> + use<'_> {
+        self.paths.get(path.strip_prefix("/usr").unwrap_or(path)).into_iter().flatten()
+    }
+
+    /// The versions of the packages that have one of these paths. A package lists all folders above its files.
+    pub fn versions(&self, files: &FileSet) -> BTreeMap<String, String> {
+        let names = files.paths.iter().flat_map(|path| self.of(path));
+        names.map(|name| (name.clone(), self.all[name].version.clone())).collect()
+    }
+
+    /// A package of one of these files that has another version on another node.
+    pub fn unlike(&self, paths: &[String], others: &BTreeMap<String, String>) -> Option<&String> {
+        let mut names = paths.iter().flat_map(|path| self.of(path));
+        names.find(|name| others.get(*name).is_some_and(|version| *version != self.all[*name].version))
+    }
+}
