@@ -108,8 +108,20 @@ pub fn of_systemd(cgroup: &str) -> Option<PathBuf> {
 
 /// The processes in a cgroup and below it.
 pub fn processes(cgroup: &Path) -> Vec<u32> {
-    let own = std::fs::read_to_string(cgroup.join("cgroup.procs")).unwrap_or_default();
-    own.lines().flat_map(str::parse).chain(subdirectories(cgroup).flat_map(|below| processes(&below))).collect()
+    let own = own_processes(cgroup);
+    own.into_iter().chain(subdirectories(cgroup).flat_map(|below| processes(&below))).collect()
+}
+
+/// The processes in a cgroup, without those below it.
+pub fn own_processes(cgroup: &Path) -> Vec<u32> {
+    let numbers = std::fs::read_to_string(cgroup.join("cgroup.procs")).unwrap_or_default();
+    numbers.lines().flat_map(str::parse).collect()
+}
+
+/// Whether a process belongs to a unit of systemd.
+pub fn unit_has_process(unit: &str, pid: u32) -> bool {
+    let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
+    groups.split(['/', '\n']).any(|group| group == unit)
 }
 
 fn subdirectories(path: &Path) -> impl Iterator<Item = PathBuf> {

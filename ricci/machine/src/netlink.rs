@@ -4,10 +4,13 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::os::fd::OwnedFd;
 
 use model::conf::services::addresses::is_in_subnet;
 use rustix::net::netlink::SocketAddrNetlink;
-use rustix::net::{AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, recv, sendto, socket_with};
+use rustix::net::{
+    AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, bind, recv, sendto, socket_with,
+};
 
 pub const RTM_NEWLINK: u16 = 16;
 pub const RTM_DELLINK: u16 = 17;
@@ -185,6 +188,15 @@ pub fn attribute(kind: u16, address: IpAddr) -> Vec<u8> {
         IpAddr::V6(address) => (20, address.octets().into()),
     };
     [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &value].concat()
+}
+
+/// A socket that receives the events of these groups of rtnetlink, and never blocks.
+pub fn subscribe(groups: u32) -> io::Result<OwnedFd> {
+    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+    // The default protocol is NETLINK_ROUTE.
+    let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, None)?;
+    bind(&socket, &SocketAddrNetlink::new(0, groups))?;
+    Ok(socket)
 }
 
 /// Sends a netlink request with the given type and flags, and reads the replies. The default protocol is NETLINK_ROUTE.

@@ -3,7 +3,6 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use commands::cluster::peer_client::PeerClient;
+use machine::process::inheriting;
 use management::setup::applications::ImagesQuestion;
 use management::wire::api::{ProblemCode, path};
 use model::conf::services::compose::{Application, REPOSITORY};
@@ -19,7 +19,6 @@ use model::ids::NodeName;
 use node::applications::docker;
 use node::corosync::addresses::Addresses;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
@@ -37,11 +36,6 @@ const SILENCE_MAX: Duration = Duration::from_secs(1800);
 const LOOKUP_WAIT: Duration = Duration::from_secs(10);
 const PIECE_BYTES: usize = 256 * 1024;
 
-fn docker(words: &[String]) -> std::io::Result<Child> {
-    let mut command = Command::new("docker");
-    command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()
-}
-
 pub(crate) async fn send_images(
     State(app): State<Arc<App>>,
     call: PeerCall,
@@ -54,8 +48,8 @@ pub(crate) async fn send_images(
     if let Some(tag) = question.tags.iter().find(|tag| !present.contains(tag)) {
         return Err(ApiError::new(ProblemCode::NotFound, format!("this node does not have the image {tag}")));
     }
-    let child =
-        docker(&[vec!["save".to_owned()], question.tags].concat()).map_err(|error| ApiError::internal(&error))?;
+    let child = inheriting::start_piped("docker", &[vec!["save".to_owned()], question.tags].concat())
+        .map_err(|error| ApiError::internal(&error))?;
     let pieces = futures_util::stream::try_unfold(child, |mut child| async move {
         let mut piece = Vec::with_capacity(PIECE_BYTES);
         let output = child.stdout.as_mut().ok_or(std::io::ErrorKind::BrokenPipe)?;
@@ -113,7 +107,7 @@ async fn load(address: Option<SocketAddr>, key: &[u8], run_dir: &Path, tags: &[S
     ensure!(response.status() != reqwest::StatusCode::NOT_FOUND, "it does not have all of them");
     let given = response.headers().get(PROOF_HEADER).and_then(|value| value.to_str().ok()).unwrap_or_default();
     ensure!(peer.has_key(key, given), "it has refused them ({}), or has another corosync key", response.status());
-    let mut child = docker(&["load".to_owned(), "--quiet".to_owned()])?;
+    let mut child = inheriting::start_piped("docker", &["load".to_owned(), "--quiet".to_owned()])?;
     let mut input = child.stdin.take().context("docker load has no input")?;
     while let Some(piece) = timeout(SILENCE_MAX, response.chunk()).await?? {
         // It has failed, and says why.

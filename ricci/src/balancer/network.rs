@@ -15,7 +15,7 @@ pub(crate) async fn network() -> Result<NodeNetwork, ApiError> {
     // `table all` includes IPv6 and the tables of policy routing.
     let arguments = &["-oneline", "route", "show", "table", "all"];
     let routes = capture("ip", arguments, WAIT).await?;
-    if routes.code != Some(0) {
+    if !routes.is_success() {
         return Err(ApiError::refused(format!("cannot list the routes of this node: {}", routes.stderr.trim())));
     }
     Ok(NodeNetwork {

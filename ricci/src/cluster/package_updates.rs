@@ -1,11 +1,9 @@
-//! Updates the packages of this node with apt or dnf, if its administrator allows that. The commands are fixed.
+//! Updates the packages of this node, if its administrator allows that.
 //!
 //! An update may restart ricci, so it runs as a daemon of its own, `ricci update-packages`, and leaves its result in a
 //! file. It is never killed: an interrupted package manager leaves packages half installed.
 
-use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -13,6 +11,7 @@ use axum::Json;
 use axum::extract::{Extension, State};
 use axum::http::StatusCode;
 use machine::atomic_files::{self, FileError};
+use machine::packages::{self, PackageManager};
 use machine::process::detach::{self, Start};
 use management::wire::packages::{NodePackages, PackageUpdate, PackageUpdateState, UpdatePackages};
 use model::sentence;
@@ -34,47 +33,6 @@ const OUTPUT_MAX_CHARS: usize = 1000;
 
 /// Held from the record of a new update until its process exists.
 static STARTING: Mutex<()> = Mutex::new(());
-
-/// A package manager, recognised by its program and its package database.
-#[derive(Debug)]
-struct PackageManager {
-    name: &'static str,
-    program: &'static str,
-    database: &'static str,
-    commands: &'static [&'static [&'static str]],
-}
-
-const MANAGERS: [PackageManager; 2] = [
-    PackageManager {
-        name: "apt",
-        program: "/usr/bin/apt-get",
-        database: "/var/lib/dpkg/status",
-        commands: &[
-            // By default, a repository that cannot be reached is only a warning.
-            &["--quiet", "--option=APT::Update::Error-Mode=any", "update"],
-            // Installs new kernels, removes nothing, and keeps edited configuration files.
-            &[
-                "--quiet",
-                "--yes",
-                "--with-new-pkgs",
-                "--option=DPkg::Lock::Timeout=300",
-                "--option=Dpkg::Options::=--force-confdef",
-                "--option=Dpkg::Options::=--force-confold",
-                "upgrade",
-            ],
-        ],
-    },
-    PackageManager {
-        name: "dnf",
-        program: "/usr/bin/dnf",
-        database: "/var/lib/rpm",
-        commands: &[&["--assumeyes", "--refresh", "upgrade"]],
-    },
-];
-
-fn package_manager() -> Option<&'static PackageManager> {
-    MANAGERS.iter().find(|one| Path::new(one.program).is_file() && Path::new(one.database).exists())
-}
 
 fn record_file(options: &Options) -> PathBuf {
     options.state_dir.join("package-update.json")
@@ -107,7 +65,7 @@ fn report(options: &Options) -> Result<NodePackages, FileError> {
     if let Some(update) = update.as_mut().filter(|update| update.state == PackageUpdateState::Running && !is_running) {
         update.state = PackageUpdateState::Interrupted;
     }
-    let manager = package_manager().map(|manager| manager.name.to_owned());
+    let manager = PackageManager::find().map(|manager| manager.name.to_owned());
     Ok(NodePackages { allowed: options.package_updates == Switch::On, manager, update })
 }
 
@@ -173,7 +131,8 @@ fn begin(app: &App, id: String, manager: &Manager) -> Result<(), ApiError> {
 /// Runs the update that `serve` has recorded, and saves its result. Its output is the log file.
 pub async fn run_package_update(options: &Options) -> anyhow::Result<()> {
     let recorded = load(options)?.filter(|update| update.state == PackageUpdateState::Running);
-    let (Some(mut update), Some(manager), Switch::On) = (recorded, package_manager(), options.package_updates) else {
+    let (Some(mut update), Some(manager), Switch::On) = (recorded, PackageManager::find(), options.package_updates)
+    else {
         anyhow::bail!("no package update was requested");
     };
     // ricci's own umask would make the files of package scripts unreadable.
@@ -190,35 +149,14 @@ pub async fn run_package_update(options: &Options) -> anyhow::Result<()> {
 }
 
 async fn run_commands(options: &Options, manager: &PackageManager) -> Result<(), String> {
-    for arguments in manager.commands {
-        run(manager.program, arguments)?;
-    }
+    manager.update_all()?;
     // The package leaves the previous rgmanager running. An earlier, failed update may have installed it.
     let (daemon, installed) = (Rgmanager::at(options.socket.clone()), options.rgmanager());
     let is_outdated = daemon.replaced_program(&installed, SOCKET_WAIT).await.is_some();
     if is_outdated && matches!(Host::new(options), Host::Systemd(_)) {
-        run("/usr/bin/systemctl", &["try-restart", "rgmanager.service"])?;
+        packages::restart_after_update("rgmanager.service")?;
     }
     Ok(())
-}
-
-fn run(program: &str, arguments: &[&str]) -> Result<(), String> {
-    let proxies = std::env::vars_os().filter(|(name, _)| name.to_string_lossy().to_lowercase().ends_with("_proxy"));
-    let status = Command::new(program)
-        .args(arguments)
-        .env_clear()
-        .envs(proxies)
-        .env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
-        .env("LC_ALL", "C.UTF-8")
-        .env("DEBIAN_FRONTEND", "noninteractive")
-        .stdin(Stdio::null())
-        .status()
-        .map_err(|error| format!("cannot start {program} ({error})"))?;
-    match status.code() {
-        Some(0) => Ok(()),
-        Some(code) => Err(format!("{program} exited with status {code}")),
-        None => Err(format!("{program} was killed by signal {}", status.signal().unwrap_or_default())),
-    }
 }
 
 /// The address of a repository can contain a password.

@@ -63,7 +63,7 @@ pub(crate) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
         let ask = SocketRequest::DeviceQueried {
             agent: test.agent.clone(),
             arguments: test.arguments.clone(),
-            has_answered: ended.code == Some(0),
+            has_answered: ended.is_success(),
         };
         // Otherwise the next regular query finds a failure or a repair, up to hours later.
         let _ = app.rgmanager.ask(&ask, WAIT.saturating_sub(ended.duration)).await;
@@ -83,7 +83,7 @@ pub(crate) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
     let action = word(test.action);
     tracing::info!(who, agent = test.agent, action, code = ?ended.code, "fence device tested");
     Ok(FenceTestResponse {
-        succeeded: ended.code == Some(0),
+        succeeded: ended.is_success(),
         code: ended.code,
         output: output.chars().take(OUTPUT_MAX_CHARS).collect(),
         duration_ms: u64::try_from(ended.duration.as_millis()).unwrap_or(u64::MAX),

@@ -83,7 +83,7 @@ impl DirectInit {
             return Err(HostError::NotInstalled { name, path: program.to_owned() });
         }
         let ended = capture(program, &[], QDEVICE_WAIT).await?;
-        if ended.code == Some(0) { Ok(()) } else { Err(HostError::Died { name, said: ended.stderr.trim().to_owned() }) }
+        if ended.is_success() { Ok(()) } else { Err(HostError::Died { name, said: ended.stderr.trim().to_owned() }) }
     }
 
     async fn wait_for_corosync(&self) -> Result<(), HostError> {
@@ -91,7 +91,7 @@ impl DirectInit {
         let until = Instant::now() + READY_WAIT;
         while Instant::now() < until {
             let status = capture(&self.corosync_cfgtool, &["-s"], Duration::from_secs(5)).await;
-            if status.is_ok_and(|ended| ended.code == Some(0)) {
+            if status.is_ok_and(|ended| ended.is_success()) {
                 return Ok(());
             }
             if detach::find(&self.pid_file(Daemon::Corosync)).is_none() {

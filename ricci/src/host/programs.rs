@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use machine::atomic_files::FileError;
 use machine::process::{ProgramOutput, Run, capture};
-use machine::systemd::{Bus, BusError, Server, unit_of_script};
+use machine::systemd::{Bus, BusError, Server, systemctl, unit_of_script};
 use management::wire::servers::Program;
 use model::agents::mapping::unit_name;
 use model::sentence;
@@ -17,7 +17,7 @@ use rgmanager::resources::without_cluster;
 use crate::http::problem::ApiError;
 
 /// For queries.
-const QUERY_WAIT: Duration = Duration::from_secs(10);
+pub(crate) const QUERY_WAIT: Duration = Duration::from_secs(10);
 const COUNT_WAIT: Duration = Duration::from_secs(100);
 const STEP_WAIT: Duration = Duration::from_secs(3000);
 const COPY_WAIT: Duration = Duration::from_secs(calls::COPY_S);
@@ -30,7 +30,7 @@ pub(crate) async fn query(program: &str, arguments: &[&str]) -> Result<ProgramOu
 /// The output of a query that must succeed.
 pub(crate) async fn output(program: &str, arguments: &[&str]) -> Result<String, ApiError> {
     let ended = query(program, arguments).await?;
-    if ended.code == Some(0) { Ok(ended.stdout.trim().to_owned()) } else { Err(failure(program, &ended)) }
+    if ended.is_success() { Ok(ended.stdout.trim().to_owned()) } else { Err(failure(program, &ended)) }
 }
 
 /// Runs a program with this input, and accepts any exit code. `password` is masked in its errors.
@@ -50,7 +50,13 @@ pub(crate) async fn feed(
 /// Runs a program that must succeed.
 pub(crate) async fn run(program: &str, arguments: &[&str]) -> Result<(), ApiError> {
     let ended = feed(program, arguments, "", "").await?;
-    if ended.code == Some(0) { Ok(()) } else { Err(failure(program, &ended)) }
+    if ended.is_success() { Ok(()) } else { Err(failure(program, &ended)) }
+}
+
+/// Gives systemd a command that must succeed.
+pub(crate) async fn run_systemctl(arguments: &[&str]) -> Result<(), ApiError> {
+    let ended = systemctl::run(arguments, STEP_WAIT).await?;
+    if ended.is_success() { Ok(()) } else { Err(failure(systemctl::NAME, &ended)) }
 }
 
 pub(crate) fn failure(program: &str, ended: &ProgramOutput) -> ApiError {
@@ -95,26 +101,27 @@ pub(crate) async fn take_from_systemd(unit: &str, is_guarded: bool) -> Result<()
     let names = server.main().names.iter().filter(|name| is_guarded || *name == unit);
     let paths = names.map(|name| Path::new("/etc/systemd/system").join(name));
     let links: Vec<_> = paths.filter_map(|path| Some((std::fs::read_link(&path).ok()?, path))).collect();
-    let disabled = run("systemctl", &["disable", "--no-reload", "--", unit]).await;
+    let disabled = run_systemctl(&["disable", "--no-reload", "--", unit]).await;
     for (target, link) in links.iter().filter(|(_, link)| !link.is_symlink()) {
         std::os::unix::fs::symlink(target, link).map_err(failed("write", link))?;
     }
     disabled?;
     // It also disables the units in `Also=`, and the cluster starts only the enabled ones.
     for part in server.units()[1..].iter().filter(|part| is_guarded && part.file_state == "enabled") {
-        run("systemctl", &["enable", "--no-reload", "--", &part.id]).await?;
+        run_systemctl(&["enable", "--no-reload", "--", &part.id]).await?;
     }
-    run("systemctl", &["daemon-reload"]).await?;
+    run_systemctl(&["daemon-reload"]).await?;
     let stopped = Box::pin(without_cluster::stop_server(unit)).await;
     stopped.map_err(|why| ApiError::refused(sentence!("{unit} did not stop: {why}", unit, why)))
 }
 
 pub(crate) async fn is_enabled(unit: &str) -> Result<bool, ApiError> {
-    Ok(query("systemctl", &["is-enabled", "--", unit]).await?.stdout.trim() == "enabled")
+    Ok(systemctl::run(&["is-enabled", "--", unit], QUERY_WAIT).await?.stdout.trim() == "enabled")
 }
 
 pub(crate) async fn property(unit: &str, name: &str) -> Result<String, ApiError> {
-    output("systemctl", &["show", "--value", "--property", name, "--", unit]).await
+    let ended = systemctl::run(&["show", "--value", "--property", name, "--", unit], QUERY_WAIT).await?;
+    if ended.is_success() { Ok(ended.stdout.trim().to_owned()) } else { Err(failure(systemctl::NAME, &ended)) }
 }
 
 pub(crate) async fn script(path: &str) -> Option<Program> {

@@ -15,7 +15,7 @@ pub(crate) async fn reboot(program: Option<&Path>) -> Result<(), HostError> {
         return rustix::system::reboot(RebootCommand::Restart).map_err(|error| HostError::Reboot(error.into()));
     };
     let ended = capture(program, &[], Duration::from_secs(30)).await?;
-    if ended.code == Some(0) {
+    if ended.is_success() {
         return Ok(());
     }
     Err(HostError::Failed {

@@ -1,13 +1,13 @@
 //! Daemons under systemd, controlled through `systemctl`: it reports more clearly than D-Bus and needs no library.
 
+use std::path::Path;
 use std::time::Duration;
 
-use machine::process::{ProgramOutput, capture};
+use machine::systemd::systemctl;
 use management::wire::api::DaemonState;
 
 use super::{Daemon, HostError};
 
-const SYSTEMCTL: &str = "/usr/bin/systemctl";
 const QDEVICE: &str = "corosync-qdevice.service";
 /// Timeout for queries. systemd does not respond while it reloads its units, which takes seconds on a busy node.
 const ASK_WAIT: Duration = Duration::from_secs(25);
@@ -48,9 +48,8 @@ impl Systemd {
     }
 
     pub(super) async fn state(&self, daemon: Daemon) -> Result<DaemonState, HostError> {
-        let shown =
-            ask(&["show", "--property=LoadState,ActiveState,SubState,Result,UnitFileState", unit(daemon)], ASK_WAIT)
-                .await?;
+        let arguments = &["show", "--property=LoadState,ActiveState,SubState,Result,UnitFileState", unit(daemon)];
+        let shown = systemctl::run_at(Path::new(systemctl::PATH), arguments, ASK_WAIT).await?;
         let has = |line: &str| shown.stdout.lines().any(|each| each == line);
         // rgmanager's unit pauses here before it restarts.
         let has_failed = has("SubState=stop-post") && !has("Result=success");
@@ -64,7 +63,9 @@ impl Systemd {
     }
 
     async fn is_loaded(&self, unit: &str) -> Result<bool, HostError> {
-        Ok(ask(&["show", "--property=LoadState", unit], ASK_WAIT).await?.stdout.trim() == "LoadState=loaded")
+        let shown =
+            systemctl::run_at(Path::new(systemctl::PATH), &["show", "--property=LoadState", unit], ASK_WAIT).await?;
+        Ok(shown.stdout.trim() == "LoadState=loaded")
     }
 
     pub(super) async fn reboot(&self) -> Result<(), HostError> {
@@ -83,13 +84,9 @@ fn unit(daemon: Daemon) -> &'static str {
     }
 }
 
-async fn ask(arguments: &[&str], wait: Duration) -> Result<ProgramOutput, HostError> {
-    Ok(capture(SYSTEMCTL, arguments, wait).await?)
-}
-
 async fn succeed(arguments: &[&str], wait: Duration) -> Result<(), HostError> {
-    let ended = ask(arguments, wait).await?;
-    if ended.code == Some(0) {
+    let ended = systemctl::run_at(Path::new(systemctl::PATH), arguments, wait).await?;
+    if ended.is_success() {
         return Ok(());
     }
     Err(HostError::Failed {

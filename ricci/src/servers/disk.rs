@@ -53,7 +53,7 @@ pub(super) async fn inspect(device: &str) -> Result<Option<SharedDisk>, ApiError
     let mut disk = SharedDisk { users: storage::users(&[path]).await, ..SharedDisk::default() };
     if !storage::is_empty(&device).await? {
         let tags = query("blkid", &["--probe", "--output", "export", &device]).await?;
-        if tags.code != Some(0) {
+        if !tags.is_success() {
             return Err(failure("blkid", &tags));
         }
         let tag = |name: &str| tags.stdout.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned);

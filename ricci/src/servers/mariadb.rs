@@ -104,7 +104,7 @@ pub(super) async fn prepare_data(account: Option<&Credentials>) -> Result<(), Ap
             "MariaDB is not opened to the network, because these accounts have no password: {accounts}",
             accounts
         ))),
-        None if ended.code == Some(0) => Ok(()),
+        None if ended.is_success() => Ok(()),
         None => Err(programs::failure("mariadbd", &ended)),
     }
 }

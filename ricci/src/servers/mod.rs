@@ -239,7 +239,7 @@ async fn stop(setup: &Setup) -> Result<Text, ApiError> {
     if setup.server == Some(Server::Nfs)
         && let Some(tracker) = programs::unit("nfsdcld.service").await?
     {
-        programs::run("systemctl", &["stop", "--", &tracker.name]).await?;
+        programs::run_systemctl(&["stop", "--", &tracker.name]).await?;
     }
     Ok(sentence!("{unit} stopped and disabled at boot", unit = units.join(", ")).into())
 }

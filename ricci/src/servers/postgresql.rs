@@ -64,7 +64,7 @@ pub(super) async fn start_manually(unit: &str) -> Result<(), ApiError> {
         b"# The cluster starts it.\nmanual\n",
         0o644,
     )?;
-    programs::run("systemctl", &["daemon-reload"]).await
+    programs::run_systemctl(&["daemon-reload"]).await
 }
 
 impl Instance {
@@ -180,7 +180,7 @@ pub(super) async fn prepare_data(unit: &str, setup: &Setup, account: Option<&Cre
     }
     arguments.push("template1");
     let ended = programs::feed("runuser", &arguments, &statements, password).await?;
-    if ended.code != Some(0) && !ended.stderr.contains(&format!("database \"{user}\" already exists")) {
+    if !ended.is_success() && !ended.stderr.contains(&format!("database \"{user}\" already exists")) {
         return Err(programs::failure("postgres", &ended));
     }
     match setup.listen {

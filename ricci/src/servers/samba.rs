@@ -44,7 +44,7 @@ pub(super) async fn configure(setup: &Setup, account: &Credentials) -> Result<Pa
     }
     let ended =
         programs::feed("smbpasswd", &["-s", "-a", user], &format!("{password}\n{password}\n"), password).await?;
-    if ended.code != Some(0) {
+    if !ended.is_success() {
         return Err(programs::failure("smbpasswd", &ended));
     }
     let lines = format!("[{share}]\npath = {directory}\nvalid users = {user}\nread only = no\nforce user = {OWNER}\n");

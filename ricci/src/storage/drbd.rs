@@ -9,7 +9,7 @@ use management::setup::storage::drbd::{self, Condition, Definition, Resource};
 use model::sentence;
 use model::sentence::Sentence;
 
-use super::{created, disk, end_of, facts, failure, is_installed, refused, run};
+use super::{created, disk, end_of, facts, failure, is_installed, refused, run, run_systemctl};
 use crate::app::App;
 use crate::http::problem::ApiError;
 
@@ -72,7 +72,7 @@ pub(super) async fn create(definition: &Definition, id: &str, erase: bool) -> Re
             return Err(error);
         }
     }
-    run("systemctl", &["enable", "--now", &format!("drbd@{name}.target")]).await?;
+    run_systemctl(&["enable", "--now", &format!("drbd@{name}.target")]).await?;
     Ok(sentence!("DRBD resource {name} started", name))
 }
 
@@ -156,7 +156,7 @@ async fn wait_connected(resource: &Resource) -> Result<(), ApiError> {
     let limits = ["wfc", "degr-wfc", "outdated-wfc"].map(|name| format!("--{name}-timeout={CONNECT_WAIT_S}"));
     for minor in &resource.minors {
         let words = ["wait-connect", &minor.to_string(), &limits[0], &limits[1], &limits[2]];
-        if end_of("drbdsetup", &words).await?.code != Some(0) {
+        if !end_of("drbdsetup", &words).await?.is_success() {
             let (name, port) = (&resource.name, resource.port.unwrap_or_default());
             return Err(refused(&sentence!(
                 "the DRBD resource {name} cannot connect to the other node; allow TCP port {port} between the nodes",

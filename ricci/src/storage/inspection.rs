@@ -11,7 +11,7 @@ use model::control_socket::{Reply, SocketRequest};
 use model::ids::Time;
 
 use super::facts::LocalDisk;
-use super::{claims, disk, end_of, multipath, run};
+use super::{claims, disk, end_of, multipath, run, run_systemctl};
 use crate::app::App;
 use crate::clock::now_ms;
 use crate::http::problem::ApiError;
@@ -108,7 +108,7 @@ fn device_path(source: &str) -> PathBuf {
 async fn examine(mountpoint: &str) -> Result<MountPoint, ApiError> {
     // Checked first, because reading a dead network mount blocks.
     let path = mountpoint.trim_end_matches('/').to_owned();
-    if end_of("findmnt", &["--nocanonicalize", "--mountpoint", &path]).await?.code == Some(0) {
+    if end_of("findmnt", &["--nocanonicalize", "--mountpoint", &path]).await?.is_success() {
         return Ok(MountPoint::Mounted);
     }
     let content = off_loop(move || content(Path::new(&path))).await;
@@ -131,7 +131,7 @@ async fn mount_unit(mountpoint: &str) -> Option<String> {
     let name = run("systemd-escape", &["--path", mountpoint]).await.ok()?.stdout;
     let [mount, automount] = ["mount", "automount"].map(|kind| format!("{}.{kind}", name.trim()));
     let words = ["show", "--property=Id,FragmentPath,SourcePath", "--", &mount, &automount];
-    let shown = run("systemctl", &words).await.ok()?.stdout;
+    let shown = run_systemctl(&words).await.ok()?.stdout;
     shown.split("\n\n").find_map(|unit| {
         let value = |name: &str| unit.lines().find_map(|line| line.strip_prefix(name)).filter(|it| !it.is_empty());
         // A unit with a source was generated from /etc/fstab, which has a check of its own.

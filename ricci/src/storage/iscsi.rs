@@ -9,7 +9,7 @@ use management::setup::storage::Session;
 use model::sentence;
 use model::sentence::Sentence;
 
-use super::{INITIATOR, multipath, portals, refused, report, run};
+use super::{INITIATOR, multipath, portals, refused, report, run, run_systemctl};
 use crate::http::problem::ApiError;
 
 /// Where distributions store open-iscsi's target records.
@@ -26,7 +26,7 @@ pub(crate) async fn targets(portal: &str) -> Result<Vec<String>, ApiError> {
     if portal.is_empty() || portal.starts_with('-') || !portal.chars().all(is_address) {
         return Err(ApiError::bad_request(sentence!("“{portal}” is not an address", portal)));
     }
-    run("systemctl", &["start", "iscsid"]).await?;
+    run_systemctl(&["start", "iscsid"]).await?;
     let words = ["-m", "discovery", "-t", "sendtargets", "-o", "nonpersistent", "-p", portal];
     let mut targets = read_targets(&run("iscsiadm", &words).await?.stdout);
     targets.sort();
@@ -92,9 +92,9 @@ async fn start_daemon(new_initiator: bool) -> Result<(), ApiError> {
     if new_initiator || !has_name {
         let name = run("iscsi-iname", &[]).await?.stdout;
         atomic_files::write_atomic(Path::new(INITIATOR), format!("InitiatorName={}\n", name.trim()).as_bytes(), 0o600)?;
-        run("systemctl", &["restart", "iscsid"]).await?;
+        run_systemctl(&["restart", "iscsid"]).await?;
     }
-    run("systemctl", &["start", "iscsid"]).await.map(drop)
+    run_systemctl(&["start", "iscsid"]).await.map(drop)
 }
 
 /// Returns the session through this portal, if there is one. With another portal, multipath must take the disks first.
@@ -154,7 +154,7 @@ async fn combine_paths(target: &str) -> Result<BTreeSet<String>, ApiError> {
 async fn enable_at_boot() -> Result<(), ApiError> {
     let mut last = Ok(());
     for unit in AT_BOOT {
-        last = run("systemctl", &["enable", unit]).await.map(drop);
+        last = run_systemctl(&["enable", unit]).await.map(drop);
         if last.is_ok() {
             break;
         }

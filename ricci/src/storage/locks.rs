@@ -6,7 +6,7 @@ use management::setup::storage::FileSystem;
 use model::sentence;
 use model::sentence::Sentence;
 
-use super::{refused, run};
+use super::{refused, run, run_systemctl};
 use crate::http::problem::ApiError;
 
 /// For LVM commands on shared volume groups.
@@ -23,12 +23,12 @@ pub(super) fn options(kind: FileSystem) -> &'static [&'static str] {
 }
 
 pub(super) async fn start() -> Result<(), ApiError> {
-    run("systemctl", &["start", "dlm", "lvmlockd"]).await.map(drop)
+    run_systemctl(&["start", "dlm", "lvmlockd"]).await.map(drop)
 }
 
 /// Every node keeps LVM's lock daemon running: without it, LVM refuses to change local volume groups, too.
 pub(super) async fn keep_running() -> Result<(), ApiError> {
-    run("systemctl", &["enable", "--now", "lvmlockd"]).await.map(drop)
+    run_systemctl(&["enable", "--now", "lvmlockd"]).await.map(drop)
 }
 
 pub(super) async fn make_gfs2(device: &str, group: &str, volume: &str, journals: usize) -> Result<(), ApiError> {

@@ -20,10 +20,11 @@ pub mod tree_copy;
 pub(super) mod work_mount;
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use machine::process::{ProgramOutput, capture};
+use machine::systemd::systemctl;
 use management::setup::storage::{FileSystem, NodeStorage, Step, StepRequest};
 use management::wire::api::StorageStepResult;
 use model::sentence;
@@ -115,16 +116,23 @@ fn is_installed(program: &str) -> bool {
 /// Runs a system program. On failure, the error includes its output.
 async fn run(program: &str, arguments: &[&str]) -> Result<ProgramOutput, ApiError> {
     let ended = end_of(program, arguments).await?;
-    if ended.code == Some(0) { Ok(ended) } else { Err(failure(program, arguments, &ended)) }
+    if ended.is_success() { Ok(ended) } else { Err(failure(program, arguments, &ended)) }
 }
 
 /// Runs a system program and accepts any exit code.
 async fn end_of(program: &str, arguments: &[&str]) -> Result<ProgramOutput, ApiError> {
+    Ok(capture(path_of(program)?, arguments, WAIT).await?)
+}
+
+/// Like `run`, for a command to systemd.
+async fn run_systemctl(arguments: &[&str]) -> Result<ProgramOutput, ApiError> {
+    let ended = systemctl::run_at(&path_of(systemctl::NAME)?, arguments, WAIT).await?;
+    if ended.is_success() { Ok(ended) } else { Err(failure(systemctl::NAME, arguments, &ended)) }
+}
+
+fn path_of(program: &str) -> Result<PathBuf, ApiError> {
     let found = SYSTEM_FOLDERS.iter().map(|folder| Path::new(folder).join(program)).find(|path| path.exists());
-    let Some(path) = found else {
-        return Err(refused(&sentence!("{program} is not installed on this node", program)));
-    };
-    Ok(capture(&path, arguments, WAIT).await?)
+    found.ok_or_else(|| refused(&sentence!("{program} is not installed on this node", program)))
 }
 
 fn failure(program: &str, arguments: &[&str], ended: &ProgramOutput) -> ApiError {

@@ -9,7 +9,7 @@ use management::setup::storage::multipath_advice;
 use model::sentence;
 
 use super::claims::{self, entries, value};
-use super::{devices_file, end_of, facts, is_installed, refused, run};
+use super::{devices_file, end_of, facts, is_installed, refused, run, run_systemctl};
 use crate::http::problem::ApiError;
 
 /// For multipathd, which adds a path when udev has examined it.
@@ -19,7 +19,7 @@ const MAP_POLL: Duration = Duration::from_millis(200);
 const RETRIES_MAX: u32 = 11;
 
 pub(super) async fn is_running() -> bool {
-    is_installed("multipathd") && run("systemctl", &["is-active", "--quiet", "multipathd"]).await.is_ok()
+    is_installed("multipathd") && run_systemctl(&["is-active", "--quiet", "multipathd"]).await.is_ok()
 }
 
 /// A SCSI disk, by its folder in sysfs.

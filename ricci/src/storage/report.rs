@@ -76,7 +76,7 @@ async fn addresses() -> Vec<String> {
 async fn missing_modules() -> Vec<String> {
     let mut missing = Vec::new();
     for module in MODULES.into_iter().filter(|module| !Path::new("/sys/module").join(module).exists()) {
-        if end_of("modprobe", &["--dry-run", module]).await.is_ok_and(|ended| ended.code != Some(0)) {
+        if end_of("modprobe", &["--dry-run", module]).await.is_ok_and(|ended| !ended.is_success()) {
             missing.push(module.to_owned());
         }
     }

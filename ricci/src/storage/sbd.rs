@@ -3,13 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use machine::atomic_files::{self, off_loop};
+use machine::systemd::systemctl;
 use management::setup::storage::sbd::{self, NodeSbd, SbdDisk};
 use model::sentence;
 use model::sentence::Sentence;
 use node::fencing;
 
 use super::facts::{LocalDisk, has_header};
-use super::{claims, disk, end_of, inspection, is_installed, refused, run};
+use super::{WAIT, claims, disk, end_of, inspection, is_installed, path_of, refused, run, run_systemctl};
 use crate::http::problem::ApiError;
 
 /// Replaces the unit of the package, which stops with corosync: a node that has lost corosync may still run services.
@@ -89,7 +90,7 @@ pub(super) async fn prepare(new_disks: &[String]) -> Result<Sentence, ApiError> 
 
 /// In a container, sbd would reset the machine that runs it.
 async fn refuse_container() -> Result<(), ApiError> {
-    if end_of("systemd-detect-virt", &["--quiet", "--container"]).await?.code == Some(0) {
+    if end_of("systemd-detect-virt", &["--quiet", "--container"]).await?.is_success() {
         return Err(refused(&sentence!("SBD cannot be used in a container")));
     }
     Ok(())
@@ -141,27 +142,27 @@ pub(super) async fn start(disks: &[String], slot: &str) -> Result<Sentence, ApiE
     }
     let previous = atomic_files::read(Path::new(UNIT))?;
     atomic_files::write_atomic(Path::new(UNIT), text.as_bytes(), 0o644)?;
-    run("systemctl", &["daemon-reload"]).await?;
-    if run("systemctl", &["start", "sbd"]).await.is_err() {
+    run_systemctl(&["daemon-reload"]).await?;
+    if run_systemctl(&["start", "sbd"]).await.is_err() {
         // The package has enabled the unit, and corosync must not depend on a daemon that fails.
         if previous.is_none() {
             atomic_files::remove(Path::new(UNIT))?;
-            run("systemctl", &["daemon-reload"]).await?;
+            run_systemctl(&["daemon-reload"]).await?;
         }
         return Err(refused(&sentence!("sbd did not start; see: journalctl -u sbd")));
     }
     // Debian's package enables the unit for Pacemaker's remote nodes, which fails and keeps dlm from starting.
-    end_of("systemctl", &["disable", "sbd_remote"]).await?;
-    run("systemctl", &["enable", "sbd"]).await?;
+    systemctl::run_at(&path_of(systemctl::NAME)?, &["disable", "sbd_remote"], WAIT).await?;
+    run_systemctl(&["enable", "sbd"]).await?;
     Ok(sentence!("sbd is running with the slot {slot}", slot))
 }
 
 /// Ends the daemon that ricci has set up. Otherwise a node that has left its cluster resets when it loses the disks.
 pub(crate) async fn remove() -> Result<(), ApiError> {
     if atomic_files::read(Path::new(UNIT))?.is_some_and(|text| text.starts_with(UNIT_HEAD.as_bytes())) {
-        run("systemctl", &["disable", "--now", "sbd"]).await?;
+        run_systemctl(&["disable", "--now", "sbd"]).await?;
         atomic_files::remove(Path::new(UNIT))?;
-        run("systemctl", &["daemon-reload"]).await?;
+        run_systemctl(&["daemon-reload"]).await?;
     }
     Ok(())
 }

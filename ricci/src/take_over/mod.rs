@@ -16,6 +16,7 @@ use axum::Json;
 use axum::extract::{Extension, State};
 use imports::take_over::{PacemakerForecast, TakeOverFacts, TakeOverRecord, TakeOverStep};
 use machine::atomic_files::{self, off_loop};
+use machine::systemd::systemctl;
 use management::wire::api::{CheckConf, StorageStepResult};
 use model::adoption::{Adoption, AdoptionForecast};
 use model::conf::types::Conf;
@@ -28,7 +29,7 @@ use serde::Serialize;
 use self::record::TakeOverStore;
 use super::app::App;
 use crate::cluster::conf;
-use crate::host::programs::{query, run};
+use crate::host::programs::{QUERY_WAIT, query, run, run_systemctl};
 use crate::http::caller::Manager;
 use crate::http::problem::ApiError;
 use crate::http::request_body::JsonBody;
@@ -152,15 +153,15 @@ async fn perform(app: &App, step: TakeOverStep) -> Result<&'static str, ApiError
         }
         TakeOverStep::ContinueKeepalived => {
             signal_keepalived("CONT").await?;
-            query("systemctl", &["stop", CONTINUE_TIMER]).await?;
+            systemctl::run(&["stop", CONTINUE_TIMER], QUERY_WAIT).await?;
             "keepalived continues"
         }
         TakeOverStep::EndKeepalived => {
             // While they are paused, its children cannot react to the end of their parent.
             signal_keepalived("KILL").await?;
-            run("systemctl", &["disable", "--now", "keepalived"]).await?;
-            query("systemctl", &["reset-failed", "keepalived"]).await?;
-            query("systemctl", &["stop", CONTINUE_TIMER]).await?;
+            run_systemctl(&["disable", "--now", "keepalived"]).await?;
+            systemctl::run(&["reset-failed", "keepalived"], QUERY_WAIT).await?;
+            systemctl::run(&["stop", CONTINUE_TIMER], QUERY_WAIT).await?;
             "keepalived is stopped and disabled"
         }
     })
@@ -173,7 +174,7 @@ fn write_json(path: &Path, content: &impl Serialize) -> Result<(), ApiError> {
 
 /// Also true while the unit starts or stops.
 async fn is_active(unit: &str) -> Result<bool, ApiError> {
-    Ok(!matches!(query("systemctl", &["is-active", unit]).await?.stdout.trim(), "inactive" | "failed"))
+    Ok(!matches!(systemctl::run(&["is-active", unit], QUERY_WAIT).await?.stdout.trim(), "inactive" | "failed"))
 }
 
 async fn start_rgmanager(app: &App) -> Result<(), ApiError> {
@@ -181,7 +182,7 @@ async fn start_rgmanager(app: &App) -> Result<(), ApiError> {
     if !is_active("rgmanager").await? {
         atomic_files::write_atomic(&TakeOverMarker::AwaitAllNodes.path(&app.options.socket), b"", 0o600)?;
     }
-    run("systemctl", &["enable", "--now", "rgmanager"]).await
+    run_systemctl(&["enable", "--now", "rgmanager"]).await
 }
 
 /// Replaces the daemon with one that exits at once.
@@ -193,7 +194,7 @@ async fn release_services(app: &App, record: &TakeOverStore) -> Result<(), ApiEr
             write_json(&record.attributes_path(), &attributes)?;
         }
         atomic_files::write_atomic(&TakeOverMarker::Release.path(&app.options.socket), b"", 0o600)?;
-        run("systemctl", &["reload", "rgmanager"]).await?;
+        run_systemctl(&["reload", "rgmanager"]).await?;
         let deadline = tokio::time::Instant::now() + RELEASE_LIMIT;
         while is_active("rgmanager").await? {
             if tokio::time::Instant::now() > deadline {
@@ -202,25 +203,26 @@ async fn release_services(app: &App, record: &TakeOverStore) -> Result<(), ApiEr
             tokio::time::sleep(POLL).await;
         }
     }
-    run("systemctl", &["disable", "rgmanager"]).await
+    run_systemctl(&["disable", "rgmanager"]).await
 }
 
 /// systemd ends the pause, so that it also ends if the client or ricci has gone.
 async fn pause_keepalived() -> Result<(), ApiError> {
     if is_active("keepalived").await? {
-        query("systemctl", &["stop", CONTINUE_TIMER]).await?;
+        systemctl::run(&["stop", CONTINUE_TIMER], QUERY_WAIT).await?;
         let (unit, delay) = (format!("--unit={CONTINUE_TIMER}"), format!("--on-active={}", calls::KEEPALIVED_PAUSE_S));
         let timer = [unit.as_str(), &delay, "--timer-property=AccuracySec=1s", "--collect"];
-        run("systemd-run", &[&timer[..], &["systemctl", "kill", "--signal", "CONT", "keepalived"]].concat()).await?;
+        run("systemd-run", &[&timer[..], &[systemctl::NAME, "kill", "--signal", "CONT", "keepalived"]].concat())
+            .await?;
     }
     signal_keepalived("STOP").await
 }
 
 async fn signal_keepalived(signal: &str) -> Result<(), ApiError> {
     if is_active("keepalived").await? {
-        return run("systemctl", &["kill", "--signal", signal, "keepalived"]).await;
+        return run_systemctl(&["kill", "--signal", signal, "keepalived"]).await;
     }
-    if query("pidof", &["keepalived"]).await?.code == Some(0) {
+    if query("pidof", &["keepalived"]).await?.is_success() {
         return Err(ApiError::refused("keepalived runs, but not as the unit keepalived.service"));
     }
     Ok(())

@@ -7,11 +7,12 @@ use std::time::Duration;
 use imports::pacemaker::{PacemakerFiles, ping_resources};
 use imports::take_over::{PacemakerForecast, PacemakerStatus, agent_attributes};
 use machine::atomic_files;
+use machine::systemd::systemctl;
 use model::attributes::{AttributeChange, Attributes};
 use model::conf::cluster::corosync;
 use tokio::time::{Instant, sleep};
 
-use crate::host::programs::{output, query, run};
+use crate::host::programs::{QUERY_WAIT, output, query, run, run_systemctl};
 use crate::http::problem::ApiError;
 
 /// Pacemaker elects its coordinator within about 20 s.
@@ -55,7 +56,7 @@ async fn simulate(folder: &Path) -> Result<PacemakerForecast, ApiError> {
 }
 
 pub(super) async fn is_enabled() -> Result<bool, ApiError> {
-    Ok(query("systemctl", &["is-enabled", "--quiet", "pacemaker"]).await?.code == Some(0))
+    Ok(systemctl::run(&["is-enabled", "--quiet", "pacemaker"], QUERY_WAIT).await?.is_success())
 }
 
 pub(super) async fn set_maintenance(is_on: bool) -> Result<(), ApiError> {
@@ -72,14 +73,14 @@ pub(super) async fn stop(is_running: bool) -> Result<(), ApiError> {
     if is_running && !status(None).await?.is_in_maintenance {
         return Err(ApiError::refused("Pacemaker is not in maintenance mode, so it would stop its resources"));
     }
-    run("systemctl", &["disable", "--now", "pacemaker"]).await
+    run_systemctl(&["disable", "--now", "pacemaker"]).await
 }
 
 pub(super) async fn start(at_boot: bool) -> Result<(), ApiError> {
     if at_boot {
-        run("systemctl", &["enable", "pacemaker"]).await?;
+        run_systemctl(&["enable", "pacemaker"]).await?;
     }
-    run("systemctl", &["start", "pacemaker"]).await?;
+    run_systemctl(&["start", "pacemaker"]).await?;
     start_pings().await
 }
 
@@ -109,7 +110,7 @@ pub(super) async fn attributes() -> Result<Vec<AttributeChange>, ApiError> {
         ["/cib/configuration/crm_config".to_owned(), format!("//node_state[@uname='{node}']/transient_attributes")]
     {
         let found = query("cibadmin", &["--query", "--xpath", &path]).await?;
-        parts.push(if found.code == Some(0) { found.stdout } else { String::new() });
+        parts.push(if found.is_success() { found.stdout } else { String::new() });
     }
     let cib = format!(
         "<cib><configuration>{}</configuration><status><node_state uname=\"{node}\">{}</node_state></status></cib>",

@@ -3,15 +3,15 @@
 
 use std::io;
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
+use machine::systemd;
 use management::formats::masking::Mask;
 use management::wire::logs::{JournalRecord, LogQuery, NodeLog, Selection};
 use node::secrets::Secrets;
 use rgmanager::resources::output::server_passwords;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 
 use crate::cluster::conf_file::{self, ConfFileError};
 
@@ -71,15 +71,7 @@ pub async fn read(mut selection: Selection, limit: Duration) -> Result<NodeLog, 
     let end = tokio::time::Instant::now() + limit;
     let settings = server_passwords::Settings::of_units(selection.units.iter().cloned().collect());
     selection.passwords = Box::pin(settings.passwords(limit / 2)).await;
-    let mut journalctl = Command::new("journalctl")
-        .args(selection.arguments())
-        .env_clear()
-        .env("PATH", "/usr/bin:/bin")
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()?;
+    let mut journalctl = systemd::read_journal(&selection.arguments())?;
     let filled = tokio::time::timeout_at(end, Box::pin(fill(&mut selection, &mut journalctl))).await;
     match filled {
         Ok(filled) => filled.map(|()| selection.finish()),

@@ -1,17 +1,16 @@
 //! The commands that `cman_tool` sends to corosync: change votes, stop a node. Each has a deadline. A command that
 //! would get this node fenced is rejected with a safe alternative.
 
-use std::process::Stdio;
 use std::time::Duration;
 
+use machine::process::inheriting;
 use model::ids::NodeId;
-use tokio::process::Command;
+use node::corosync::query;
 
 use super::facts::{block_on, collect, no_corosync};
 use super::layout::Facts;
 use crate::cluster::client::{AskError, Client, socket_path};
 use crate::command_line::similar_names::{ClosestMatch, closest};
-use node::corosync::query;
 
 /// Timeout for each command.
 const LIMIT: Duration = Duration::from_secs(10);
@@ -86,9 +85,7 @@ pub(super) fn no_node(facts: &Facts, name: &str) -> String {
 }
 
 fn quorum_tool(arguments: &[&str]) -> Result<(), String> {
-    let mut command = Command::new(QUORUM_TOOL);
-    command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
-    let output = block_on(async move { tokio::time::timeout(LIMIT, command.output()).await })?
+    let output = block_on(async { tokio::time::timeout(LIMIT, inheriting::output(QUORUM_TOOL, arguments)).await })?
         .map_err(|_| format!("{QUORUM_TOOL} timed out after {} seconds", LIMIT.as_secs()))?
         .map_err(|error| format!("cannot run {QUORUM_TOOL}: {error}"))?;
     if output.status.success() {

@@ -9,11 +9,11 @@ mod monitor;
 mod node;
 mod resource;
 
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::time::Duration;
 
+use machine::process::inheriting;
 use model::attributes::{AttributeChange, Attributes};
 use model::control_socket::{Reply, SocketRequest};
 use model::ids::NodeName;
@@ -107,7 +107,7 @@ pub fn main(tool: &str) -> ExitCode {
         Ok(client) => run(client, tool, &arguments),
         Err(error) => Err(match real_tool(tool).filter(|_| matches!(error, AskError::NotRunning { .. })) {
             Some(path) => {
-                let error = Command::new(&path).arg0(tool).args(std::env::args_os().skip(1)).exec();
+                let error = inheriting::replace(&path, tool, std::env::args_os().skip(1));
                 CrmError(Code::Error, format!("cannot run {}: {error}", path.display()))
             }
             None => CrmError(Code::NotConnected, error.to_string()),

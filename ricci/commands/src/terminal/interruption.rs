@@ -1,8 +1,9 @@
 //! Says at Ctrl-C that a request continues. The command still ends by the signal, so that a shell leaves its loop.
 
-use std::os::unix::process::CommandExt as _;
+use std::path::Path;
 use std::sync::{Mutex, Once, PoisonError};
 
+use machine::process::inheriting;
 use rustix::process::Signal;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -34,7 +35,7 @@ fn watch() -> std::io::Result<()> {
         let text = TEXT.lock().unwrap_or_else(PoisonError::into_inner);
         text.iter().for_each(|text| complain(&format!("\n{text}")));
         // Only a new program gets the default action back without unsafe code.
-        drop(std::process::Command::new("/bin/sh").args(["-c", "kill -INT $$"]).exec());
+        drop(inheriting::replace(Path::new("/bin/sh"), "/bin/sh", ["-c", "kill -INT $$"]));
         std::process::exit(128 + Signal::INT.as_raw());
     };
     std::thread::Builder::new().spawn::<_, ()>(end).map(drop)

@@ -1,4 +1,4 @@
-//! The package of some files, and whether dpkg is working on it. Reads dpkg's database, and starts no program.
+//! Reads dpkg's database: the installed packages, their files, and what dpkg is working on. Starts no program.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -7,12 +7,21 @@ use std::path::{Path, PathBuf};
 use rustix::process::{FlockType, fcntl_getlk};
 
 const DATABASE: &str = "/var/lib/dpkg";
+/// It changes with every installation.
+pub(super) const STATUS: &str = "/var/lib/dpkg/status";
 
 /// A package passes through these from its prerm to the end of its postinst (dpkg(1), "Package states").
 const UNFINISHED: [&str; 3] = ["half-installed", "unpacked", "half-configured"];
 
+#[derive(Debug, Default)]
+pub struct Package {
+    pub source: String,
+    pub(super) version: String,
+    architecture: String,
+}
+
 /// apt holds the first lock also between its runs of dpkg.
-pub fn is_working() -> bool {
+pub(super) fn is_working() -> bool {
     let mut locks = ["lock-frontend", "lock"].into_iter().flat_map(|name| File::open(Path::new(DATABASE).join(name)));
     locks.any(|file| fcntl_getlk(&file, &FlockType::WriteLock.into()).is_ok_and(|holder| holder.is_some()))
 }
@@ -21,14 +30,36 @@ fn read(path: impl AsRef<Path>) -> String {
     String::from_utf8_lossy(&fs::read(Path::new(DATABASE).join(path)).unwrap_or_default()).into_owned()
 }
 
+pub(super) fn installed() -> BTreeMap<String, Package> {
+    parse_status(&read("status"))
+}
+
+pub(super) fn parse_status(status: &str) -> BTreeMap<String, Package> {
+    let package = |block: &str| {
+        let field = |name: &str| {
+            Some(block.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.to_owned())
+        };
+        let (name, version, architecture) = (field("Package:")?, field("Version:")?, field("Architecture:")?);
+        let source = field("Source:").unwrap_or_else(|| name.clone());
+        (!block.contains(" ok config-files\n")).then_some((name, Package { source, version, architecture }))
+    };
+    status.split("\n\n").filter_map(package).collect()
+}
+
+/// The files and folders of a package, one on each line.
+pub(super) fn file_list(name: &str, package: &Package) -> String {
+    let read = |name: &str| fs::read(format!("{DATABASE}/info/{name}.list"));
+    let list = read(name).or_else(|_| read(&format!("{name}:{}", package.architecture))).unwrap_or_default();
+    String::from_utf8_lossy(&list).into_owned()
+}
+
 fn lists_any(list: &str, files: &[String]) -> bool {
     // Packages name /lib or /usr/lib, which are the same folder.
     let wanted: BTreeSet<&str> = files.iter().map(|path| path.trim_start_matches("/usr")).collect();
     list.lines().any(|line| line != "/usr" && wanted.contains(line.trim_start_matches("/usr")))
 }
 
-/// The files and folders of the packages that have these files.
-pub fn package_files(files: &[String]) -> Vec<String> {
+pub(super) fn package_files(files: &[String]) -> Vec<String> {
     let all = fs::read_dir(Path::new(DATABASE).join("info")).into_iter().flatten().flatten().map(|file| file.path());
     let lists = all.filter(|path| path.extension().is_some_and(|ending| ending == "list")).map(read);
     lists
@@ -43,8 +74,7 @@ fn stops_any(script: &str, units: &[String]) -> bool {
     script.lines().any(|line| line.contains("stop") && line.split([' ', '\t', '"', '\'', '/']).any(is_unit))
 }
 
-/// The package that has one of these files or stops one of these units, while it is being upgraded.
-pub fn working_on(files: &[String], units: &[String]) -> Option<String> {
+pub(super) fn working_on(files: &[String], units: &[String]) -> Option<String> {
     if !is_working() {
         return None;
     }

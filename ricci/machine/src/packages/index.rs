@@ -1,4 +1,4 @@
-//! Which packages have the files in /etc, the units and the servers. Reads dpkg's database; without one, none has.
+//! Which packages have the files in /etc, the units and the servers. Without a database of packages, none has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -6,19 +6,12 @@ use std::sync::{Arc, Mutex};
 
 use model::conf::services::service_files::FileSet;
 
+use super::dpkg::{self, Package};
 use crate::atomic_files::FileIdentity;
 use crate::mutex::lock;
 
-const STATUS: &str = "/var/lib/dpkg/status";
 /// Without a leading /usr, which packages may leave out.
 const INDEXED: [&str; 3] = ["/etc/", "/lib/systemd/system/", "/sbin/"];
-
-#[derive(Debug, Default)]
-pub struct Package {
-    pub source: String,
-    version: String,
-    architecture: String,
-}
 
 #[derive(Debug, Default)]
 pub struct Packages {
@@ -27,34 +20,20 @@ pub struct Packages {
     pub paths: BTreeMap<String, BTreeSet<String>>,
 }
 
-pub(super) fn installed(status: &str) -> BTreeMap<String, Package> {
-    let package = |block: &str| {
-        let field = |name: &str| {
-            Some(block.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.to_owned())
-        };
-        let (name, version, architecture) = (field("Package:")?, field("Version:")?, field("Architecture:")?);
-        let source = field("Source:").unwrap_or_else(|| name.clone());
-        (!block.contains(" ok config-files\n")).then_some((name, Package { source, version, architecture }))
-    };
-    status.split("\n\n").filter_map(package).collect()
-}
-
 impl Packages {
-    /// Blocks after dpkg has run.
+    /// Blocks after packages have changed.
     pub fn read() -> Arc<Self> {
         static KEPT: Mutex<Option<(Option<FileIdentity>, Arc<Packages>)>> = Mutex::new(None);
-        let (mut kept, identity) = (lock(&KEPT), FileIdentity::of(Path::new(STATUS)));
+        let (mut kept, identity) = (lock(&KEPT), FileIdentity::of(Path::new(dpkg::STATUS)));
         kept.take_if(|(read, _)| *read != identity);
         Arc::clone(&kept.get_or_insert_with(|| (identity, Arc::new(Self::index()))).1)
     }
 
     fn index() -> Self {
-        let all = installed(&String::from_utf8_lossy(&std::fs::read(STATUS).unwrap_or_default()));
+        let all = dpkg::installed();
         let mut paths: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for (name, Package { architecture, .. }) in &all {
-            let read = |name: &str| std::fs::read(format!("/var/lib/dpkg/info/{name}.list"));
-            let list = read(name).or_else(|_| read(&format!("{name}:{architecture}"))).unwrap_or_default();
-            for path in String::from_utf8_lossy(&list).lines().map(|path| path.strip_prefix("/usr").unwrap_or(path)) {
+        for (name, package) in &all {
+            for path in dpkg::file_list(name, package).lines().map(|path| path.strip_prefix("/usr").unwrap_or(path)) {
                 if INDEXED.iter().any(|folder| path.starts_with(folder)) {
                     paths.entry(path.to_owned()).or_default().insert(name.clone());
                 }

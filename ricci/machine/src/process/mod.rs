@@ -2,8 +2,10 @@
 //!
 //! [`run`] is for agents, whose output is a log; [`Run`] is for programs whose output is parsed. Both wait for the exit
 //! of the program, not for the end of its output, because agents leave processes that still hold the pipe.
+//! `inheriting` has the few programs that need the caller's environment or pipes, and `detach` those that outlive it.
 
 pub mod detach;
+pub mod inheriting;
 mod output;
 mod query;
 
@@ -20,7 +22,7 @@ use tokio::process::{Child, ChildStdin, Command};
 use tokio_util::sync::CancellationToken;
 
 use self::output::{CaptureMode, Collector};
-pub use self::query::{ProcessError, ProgramOutput, Run, capture};
+pub use self::query::{ProcessError, ProgramOutput, Run, capture, stdout_if_success, stdout_or_empty};
 
 pub const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 

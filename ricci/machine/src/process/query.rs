@@ -33,6 +33,12 @@ pub struct ProgramOutput {
     pub duration: Duration,
 }
 
+impl ProgramOutput {
+    pub fn is_success(&self) -> bool {
+        self.code == Some(0)
+    }
+}
+
 /// Why a program did not run to completion.
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
@@ -54,6 +60,17 @@ pub async fn capture(
 ) -> Result<ProgramOutput, ProcessError> {
     let run = Run { program: program.as_ref(), arguments, environment: &[], stdin: b"", wait };
     Box::pin(run.end()).await
+}
+
+/// The output of a program, whatever its exit code; empty if it is missing or too slow.
+pub async fn stdout_or_empty(program: &str, arguments: &[&str], wait: Duration) -> String {
+    capture(program, arguments, wait).await.map(|ended| ended.stdout).unwrap_or_default()
+}
+
+/// The trimmed output of a program that has succeeded.
+pub async fn stdout_if_success(program: &str, arguments: &[&str], wait: Duration) -> Option<String> {
+    let ended = capture(program, arguments, wait).await.ok()?;
+    ended.is_success().then(|| ended.stdout.trim().to_owned())
 }
 
 impl Run<'_> {

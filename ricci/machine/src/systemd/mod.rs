@@ -14,7 +14,11 @@ pub mod systemctl;
 mod timers;
 mod unit;
 
+use std::io;
 use std::path::Path;
+use std::process::Stdio;
+
+use tokio::process::Child;
 
 pub use boot::{BootStart, GUARD_FILE, UnsuitableUnits, unsuitable};
 pub use bus::{ANSWER_WAIT, Bus, BusError, SOCKET, UNITS_PATH, path_of};
@@ -27,6 +31,26 @@ pub use unit::{Transition, Unit};
 /// Whether systemd runs on this machine (sd_booted(3)).
 pub fn is_running() -> bool {
     Path::new("/run/systemd/system").is_dir()
+}
+
+/// Blocks.
+pub fn is_virtual_machine() -> bool {
+    let asked =
+        std::process::Command::new("systemd-detect-virt").args(["--vm", "--quiet"]).stdin(Stdio::null()).status();
+    asked.is_ok_and(|status| status.success())
+}
+
+/// Starts `journalctl`, with pipes for its outputs. It is killed if the child is dropped.
+pub fn read_journal(arguments: &[String]) -> io::Result<Child> {
+    tokio::process::Command::new("journalctl")
+        .args(arguments)
+        .env_clear()
+        .env("PATH", "/usr/bin:/bin")
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
 }
 
 /// Parses text as a message of systemd and as a unit file. Only for tests with malformed input.

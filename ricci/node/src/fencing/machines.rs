@@ -5,7 +5,7 @@ use std::net::{IpAddr, TcpStream};
 use std::time::Duration;
 
 use machine::atomic_files::off_loop;
-use machine::process::capture;
+use machine::process::stdout_or_empty;
 use management::wire::api::PORT;
 
 /// A machine in the cluster's network answers within this time.
@@ -38,6 +38,6 @@ pub async fn up(addresses: Vec<IpAddr>) -> Vec<IpAddr> {
 }
 
 async fn neighbors(arguments: &[&str]) -> Vec<IpAddr> {
-    let table = capture("ip", arguments, IP_LIMIT).await.map(|ended| ended.stdout).unwrap_or_default();
+    let table = stdout_or_empty("ip", arguments, IP_LIMIT).await;
     table.lines().filter_map(|line| line.split(' ').next()?.parse().ok()).collect()
 }

@@ -43,7 +43,7 @@ async fn run(program: &str, options: &[&str], paths: &[&Path]) -> Result<(), Fil
     let texts = Vec::from_iter(paths.iter().map(|it| it.to_string_lossy()));
     let words = Vec::from_iter(options.iter().copied().chain(texts.iter().map(AsRef::as_ref)));
     let error = match capture(program, &words, WAIT).await {
-        Ok(ended) if ended.code == Some(0) => return Ok(()),
+        Ok(ended) if ended.is_success() => return Ok(()),
         Ok(ended) => io::Error::other(ended.stderr.trim()),
         Err(error) => io::Error::other(error),
     };

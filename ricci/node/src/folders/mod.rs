@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use machine::atomic_files::off_loop;
-use machine::process::capture;
+use machine::process::stdout_if_success;
 use management::setup::folders::contents::SUPERBLOCK;
 use management::setup::folders::{Contents, DataState, Space, find, mountpoint_of};
 use management::setup::storage::drbd::is_name;
@@ -41,14 +41,9 @@ pub fn unused(conf: &Conf) -> BTreeMap<String, String> {
     all().into_iter().filter(|(name, _)| find(conf, name).is_none()).collect()
 }
 
-async fn output(program: &str, arguments: &[&str]) -> Option<String> {
-    let ended = capture(program, arguments, WAIT).await.ok()?;
-    (ended.code == Some(0)).then(|| ended.stdout.trim().to_owned())
-}
-
 /// Reads below DRBD, so it also works on the standby.
 pub async fn contents(name: &str) -> Contents {
-    match output("drbdadm", &["sh-ll-dev", name]).await {
+    match stdout_if_success("drbdadm", &["sh-ll-dev", name], WAIT).await {
         Some(disk) if disk == Space::File.device(name) && !Path::new(&disk).exists() => {
             contents_of(&Space::file(name)).await
         }
@@ -75,6 +70,6 @@ pub async fn contents_of(device: &str) -> Contents {
 pub async fn unsupported_drbd() -> Option<String> {
     let states = tokio::fs::read_to_string("/proc/drbd").await.unwrap_or_default();
     let loaded = states.split_whitespace().nth(1).map(str::to_owned);
-    let installed = output("modinfo", &["--field", "version", "drbd"]).await;
+    let installed = stdout_if_success("modinfo", &["--field", "version", "drbd"], WAIT).await;
     loaded.into_iter().chain(installed).find(|version| !version.is_empty() && !version.starts_with("8."))
 }

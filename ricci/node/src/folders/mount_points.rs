@@ -126,7 +126,7 @@ async fn replace_with_empty(directory: &Path, target: &str) -> std::io::Result<(
     // Unlike rename(2), mv also works on overlayfs.
     let arguments = ["-T", "--", &source, target];
     let ended = capture("mv", &arguments, RENAME_WAIT).await.map_err(std::io::Error::other)?;
-    if ended.code != Some(0) {
+    if !ended.is_success() {
         return Err(std::io::Error::other(ended.stderr.trim()));
     }
     fs::create_dir(directory)?;

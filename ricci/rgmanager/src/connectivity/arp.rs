@@ -2,15 +2,12 @@
 
 use std::io;
 use std::net::IpAddr;
-use std::process::Stdio;
 
-use tokio::process::Command;
+use machine::process::inheriting;
 
 /// Succeeds if the address replies. Fails with `Unsupported` if this node cannot send the request.
 pub(super) async fn request(address: IpAddr) -> io::Result<()> {
-    let mut command = Command::new("arping");
-    command.args(["-q", "-f", "-c", "1", &address.to_string()]).kill_on_drop(true);
-    match command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status().await {
+    match inheriting::status("arping", &["-q", "-f", "-c", "1", &address.to_string()]).await {
         Ok(status) if status.success() => Ok(()),
         Ok(_) => Err(io::ErrorKind::HostUnreachable.into()),
         Err(error) => {

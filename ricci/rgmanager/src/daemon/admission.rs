@@ -131,7 +131,7 @@ async fn replace_packaged(options: &Options, (conf, text): (&Conf, &str), now: T
         atomic_files::write_atomic(&path, conf::render(&conf, &folder, None, Purpose::Start).as_bytes(), 0o644)
     };
     off_loop(write).await.map_err(StartError::Takeover)?;
-    systemctl::succeeds(&options.places.systemctl, &["restart", "--no-block", UNIT]).await;
+    systemctl::succeeds_at(&options.places.systemctl, &["restart", "--no-block", UNIT]).await;
     Ok(())
 }
 
@@ -152,9 +152,9 @@ async fn wait_for_corosync(
         // The cause can end: DNS, the network or the disk returns. A pending stop is never replaced.
         if attempt.is_multiple_of(ATTEMPTS_PER_START)
             && systemd::is_running()
-            && systemctl::succeeds(systemctl, &["is-failed", "--quiet", UNIT]).await
+            && systemctl::succeeds_at(systemctl, &["is-failed", "--quiet", UNIT]).await
         {
-            systemctl::succeeds(systemctl, &["start", "--no-block", "--job-mode=fail", UNIT]).await;
+            systemctl::succeeds_at(systemctl, &["start", "--no-block", "--job-mode=fail", UNIT]).await;
         }
         attempt += 1;
         tokio::time::sleep(PAUSE).await;

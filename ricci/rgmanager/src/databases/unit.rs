@@ -9,10 +9,11 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use machine::process::inheriting::{self, GroupGuard};
 use machine::process::{ProgramOutput, Run};
+use machine::systemd::systemctl;
 use management::formats::quotes;
 use model::conf::services::databases::Database;
-use rustix::process::{Pid, Signal};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::DriverResult;
@@ -47,7 +48,7 @@ async fn run(program: &str, arguments: &[&str], stdin: &str, wait: Duration) -> 
 
 /// The output of a program that must succeed.
 fn output(program: &str, ended: ProgramOutput) -> DriverResult<String> {
-    if ended.code == Some(0) {
+    if ended.is_success() {
         return Ok(ended.stdout);
     }
     Err(failure(program, ended.stderr.lines()))
@@ -60,7 +61,7 @@ fn failure<'a>(program: &str, lines: impl DoubleEndedIterator<Item = &'a str>) -
 }
 
 async fn systemctl(arguments: &[&str], wait: Duration) -> DriverResult<String> {
-    output("systemctl", run("systemctl", arguments, "", wait).await?)
+    output(systemctl::NAME, systemctl::run(arguments, wait).await.map_err(text)?)
 }
 
 /// Starts a server and does not wait for it. `properties` are settings of the unit, such as `User=postgres`.
@@ -100,13 +101,7 @@ pub(super) async fn main_pid(unit: &str) -> Option<u32> {
 
 /// Whether the machine is shutting down or rebooting.
 pub(super) async fn is_shutting_down() -> bool {
-    run("systemctl", &["is-system-running"], "", COMMAND_WAIT).await.is_ok_and(|it| it.stdout.trim() == "stopping")
-}
-
-/// Whether a process belongs to the unit.
-pub(super) fn has_process(unit: &str, pid: u32) -> bool {
-    let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
-    groups.split(['/', '\n']).any(|group| group == unit)
+    systemctl::stdout_or_empty(&["is-system-running"], COMMAND_WAIT).await.trim() == "stopping"
 }
 
 /// Returns when the unit has no process. The unit's `KillSignal` decides how the server ends.
@@ -189,17 +184,6 @@ pub(super) struct Account {
     gid: u32,
 }
 
-/// Kills a process group on drop.
-struct ProcessGroupGuard(Option<Pid>);
-
-impl Drop for ProcessGroupGuard {
-    fn drop(&mut self) {
-        if let Some(leader) = self.0 {
-            let _ = rustix::process::kill_process_group(leader, Signal::KILL);
-        }
-    }
-}
-
 impl Account {
     pub(super) async fn find(name: &'static str) -> DriverResult<Self> {
         let line = run("getent", &["passwd", name], "", COMMAND_WAIT).await?.stdout;
@@ -230,21 +214,12 @@ impl Account {
         before: &[String],
         command: &[&str],
         stdout: Stdio,
-    ) -> DriverResult<(tokio::process::Child, ProcessGroupGuard)> {
-        let child = tokio::process::Command::new("setpriv")
-            .args(["--pdeathsig", "TERM", "sh", "-c", GUARD, "sh"])
-            .args(before)
-            .arg("setpriv")
-            .args(self.wrap(command))
-            .current_dir("/")
-            .process_group(0)
-            .stdin(Stdio::null())
-            .stdout(stdout)
-            .stderr(Stdio::piped())
-            .spawn()
-            .map_err(|error| format!("cannot run setpriv: {error}"))?;
-        let group = ProcessGroupGuard(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
-        Ok((child, group))
+    ) -> DriverResult<(tokio::process::Child, GroupGuard)> {
+        let mut arguments = ["--pdeathsig", "TERM", "sh", "-c", GUARD, "sh"].map(String::from).to_vec();
+        arguments.extend_from_slice(before);
+        arguments.push("setpriv".to_owned());
+        arguments.extend(self.wrap(command));
+        inheriting::start_group("setpriv", &arguments, stdout).map_err(|error| format!("cannot run setpriv: {error}"))
     }
 
     /// Like `run`, for an output of any length.
@@ -253,7 +228,7 @@ impl Account {
             (command.first().copied().unwrap_or_default(), self.spawn(&[], command, Stdio::piped())?);
         let slow = |_| format!("{program} did not finish within {} s", wait.as_secs());
         let ended = tokio::time::timeout(wait, child.wait_with_output()).await.map_err(slow)?.map_err(text)?;
-        group.0 = None;
+        group.disarm();
         match ended.status.success() {
             true => Ok(String::from_utf8_lossy(&ended.stdout).into_owned()),
             false => Err(failure(program, String::from_utf8_lossy(&ended.stderr).lines())),
@@ -291,7 +266,7 @@ impl Account {
             }
         }
         let status = tokio::time::timeout(silence, child.wait()).await.map_err(silent)?.map_err(text)?;
-        group.0 = None;
+        group.disarm();
         if status.success() { Ok(()) } else { Err(failure(program, last.iter().map(String::as_str))) }
     }
 

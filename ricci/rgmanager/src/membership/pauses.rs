@@ -3,12 +3,12 @@
 //! corosync.
 
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use machine::clock::millis;
+use machine::systemd;
 use model::conf::cluster::watchdog::CorosyncTimes;
 use model::detection::delays::Delays;
 use model::detection::pauses::Pauses;
@@ -55,7 +55,7 @@ pub fn read(path: &std::path::Path) -> Option<Pauses> {
 
 fn run(mut recorder: Recorder, report: &dyn Fn(TokenReport)) {
     recorder.pauses = read(&recorder.path).unwrap_or_default();
-    recorder.pauses.virtual_machine = is_virtual_machine();
+    recorder.pauses.virtual_machine = systemd::is_virtual_machine();
     loop {
         let Ok(mut watch) = TokenWatch::open() else {
             std::thread::sleep(RETRY);
@@ -102,11 +102,6 @@ fn sample(watch: &mut TokenWatch, recorder: &mut Recorder, report: &dyn Fn(Token
 fn today() -> u32 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     u32::try_from(since.as_secs() / 86_400).unwrap_or_default()
-}
-
-fn is_virtual_machine() -> bool {
-    let asked = Command::new("systemd-detect-virt").args(["--vm", "--quiet"]).stdin(Stdio::null()).status();
-    asked.is_ok_and(|status| status.success())
 }
 
 #[derive(Default)]

@@ -6,8 +6,7 @@
 
 use std::time::Duration;
 
-use machine::process::capture;
-use machine::systemd;
+use machine::systemd::{self, systemctl};
 use model::conf::cluster::corosync::{RenderOptions, render_corosync_conf};
 use model::conf::types::Conf;
 use node::corosync::query;
@@ -18,25 +17,25 @@ const ASK_WAIT: Duration = Duration::from_secs(2);
 
 /// Starts the daemon and enables it at boot, or stops it.
 pub(crate) async fn follow(wanted: bool) {
-    if !systemd::is_running() || wanted == systemctl(&["is-active", "--quiet", UNIT]).await {
+    if !systemd::is_running() || wanted == systemctl::succeeds(&["is-active", "--quiet", UNIT], WAIT).await {
         return;
     }
     if !wanted {
         return stop().await;
     }
-    if !systemctl(&["start", UNIT]).await {
+    if !systemctl::succeeds(&["start", UNIT], WAIT).await {
         tracing::error!(
             "corosync-qdevice does not start, so the quorum device gives no vote. Install the package corosync-qdevice if it is \
              missing, then run: systemctl start corosync-qdevice"
         );
-    } else if systemctl(&["is-enabled", "--quiet", "corosync.service"]).await {
-        systemctl(&["enable", UNIT]).await;
+    } else if systemctl::succeeds(&["is-enabled", "--quiet", "corosync.service"], WAIT).await {
+        systemctl::succeeds(&["enable", UNIT], WAIT).await;
     }
 }
 
 async fn stop() {
-    systemctl(&["disable", "--now", UNIT]).await;
-    systemctl(&["reset-failed", UNIT]).await;
+    systemctl::succeeds(&["disable", "--now", UNIT], WAIT).await;
+    systemctl::succeeds(&["reset-failed", UNIT], WAIT).await;
 }
 
 /// Whether the running daemon is outdated by the new configuration: it reads its host and its timeouts only once.
@@ -66,15 +65,11 @@ pub(crate) async fn replace(wanted: bool) -> bool {
         votes.nodes.iter().filter(|node| node.is_member).map(|node| node.votes).sum::<u32>() >= votes.quorum
     });
     if has_quorum_without {
-        systemctl(&["stop", UNIT]).await;
+        systemctl::succeeds(&["stop", UNIT], WAIT).await;
     } else {
         tracing::warn!("corosync-qdevice keeps its old settings until the nodes have quorum without its vote");
     }
     has_quorum_without
-}
-
-async fn systemctl(arguments: &[&str]) -> bool {
-    capture("systemctl", arguments, WAIT).await.is_ok_and(|ended| ended.code == Some(0))
 }
 
 #[cfg(test)]

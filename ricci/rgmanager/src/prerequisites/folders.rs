@@ -71,7 +71,7 @@ async fn dump() -> Option<String> {
     if ended.stderr.contains("no resources defined") {
         Some("<config/>".to_owned())
     } else {
-        (ended.code == Some(0)).then_some(ended.stdout)
+        ended.is_success().then_some(ended.stdout)
     }
 }
 

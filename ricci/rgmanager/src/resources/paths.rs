@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use machine::systemd;
+use machine::systemd::{self, systemctl};
 use node::secrets::Secrets;
 
 use super::units::permits;
@@ -46,7 +46,7 @@ impl Default for SystemPaths {
     fn default() -> Self {
         Self {
             ocf_root: OCF_ROOT.into(),
-            systemctl: "/usr/bin/systemctl".into(),
+            systemctl: systemctl::PATH.into(),
             unit_drop_ins: "/run/systemd/system".into(),
             unit_guards: "/etc/systemd/system".into(),
             systemd: systemd::SOCKET.into(),

@@ -1,8 +1,9 @@
 //! The names and numbers of users and groups. An account without a name is known by its number.
 
 use std::collections::BTreeMap;
-use std::process::Command;
+use std::process::Stdio;
 
+use machine::process::inheriting;
 use model::sentence;
 
 use super::{Result, cannot_read};
@@ -28,7 +29,7 @@ fn look_up(table: &str, key: &str) -> Result<Option<(String, u32)>> {
     if let Some(local) = find_in(&std::fs::read(format!("/etc/{table}")).unwrap_or_default(), key) {
         return Ok(Some(local));
     }
-    match Command::new("timeout").args(["5", "getent", "--", table, key]).output() {
+    match inheriting::blocking_output("timeout", &["5", "getent", "--", table, key], Stdio::piped()) {
         Ok(ended) if matches!(ended.status.code(), Some(0 | UNKNOWN)) => Ok(find_in(&ended.stdout, key)),
         Ok(ended) => Err(cannot_read(table, ended.status)),
         Err(error) => Err(cannot_read(table, error)),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::time::{Duration, Instant, SystemTime};
 
-use machine::systemd;
+use machine::systemd::{self, systemctl};
 use model::sentence;
 use model::sentence::Sentence;
 use serde::{Deserialize, Serialize};
@@ -50,8 +50,8 @@ impl FileChange {
         if !has_units || !systemd::is_running() {
             return Ok(());
         }
-        match machine::process::capture("systemctl", &["daemon-reload"], RELOAD_WAIT).await {
-            Ok(ended) if ended.code == Some(0) => Ok(()),
+        match systemctl::run(&["daemon-reload"], RELOAD_WAIT).await {
+            Ok(ended) if ended.is_success() => Ok(()),
             _ => Err(sentence!("systemctl daemon-reload has failed")),
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use machine::atomic_files::off_loop;
 use machine::packages::Packages;
-use machine::systemd::{self, Bus, Server, Unit, is_needed_by_node};
+use machine::systemd::{self, Bus, Server, Unit, is_needed_by_node, systemctl};
 use management::wire::service_files::Programs;
 use model::conf::services::service_files::{FileSet, PATHS_MAX, is_plain, is_within};
 
@@ -56,7 +56,7 @@ fn is_of_others(path: &str) -> bool {
 
 impl UnitHints {
     async fn add_unit(&mut self, Unit { id, file, processes, .. }: &Unit) -> Result<()> {
-        let shown = machine::process::capture("systemctl", &["show", PROPERTIES, "--", id], SHOW_WAIT).await;
+        let shown = systemctl::run(&["show", PROPERTIES, "--", id], SHOW_WAIT).await;
         let shown = shown.map_err(|error| cannot_read(id, error))?.stdout;
         let value = |name: &str| shown.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned);
         self.folders.extend(value("WorkingDirectory=").zip(value("User=")));

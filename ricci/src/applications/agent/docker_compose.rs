@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use machine::process::{ProcessError, ProgramOutput, Run};
+use machine::systemd::systemctl;
 use management::setup::applications::project::Project;
 use management::setup::applications::selection;
 use model::conf::services::compose::Application;
@@ -32,12 +33,16 @@ pub(super) async fn run_with_input(
     stdin: &[u8],
     wait: Duration,
 ) -> Result<ProgramOutput> {
+    succeed(Run { program: Path::new(program), arguments, environment: &[], stdin, wait }).await
+}
+
+async fn succeed(run: Run<'_>) -> Result<ProgramOutput> {
     // Docker finds the logins for registries there.
     let environment = [("HOME", "/root".into()), ("COMPOSE_ANSI", "never".into())];
-    let run = Run { program: Path::new(program), arguments, environment: &environment, stdin, wait };
+    let run = Run { environment: &environment, ..run };
     let name = run.name();
     let ended = run.end().await?;
-    ensure!(ended.code == Some(0), "{}", last_words(&name.to_string_lossy(), &ended));
+    ensure!(ended.is_success(), "{}", last_words(&name.to_string_lossy(), &ended));
     Ok(ended)
 }
 
@@ -110,7 +115,7 @@ pub(crate) async fn start_docker(wait: Duration) -> Result<()> {
     if docker::is_running() {
         return Ok(());
     }
-    run("systemctl", &["start", "docker.service"], wait).await.map(drop).context("cannot start Docker")
+    succeed(systemctl::command(&["start", "docker.service"], wait)).await.map(drop).context("cannot start Docker")
 }
 
 /// The oldest first, so that a container comes after those that it depends on.

@@ -13,7 +13,8 @@ use axum::http::StatusCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use machine::atomic_files::{self, FileError};
-use machine::process::{ProgramOutput, capture};
+use machine::process::capture;
+use machine::systemd::systemctl;
 use management::setup::witness::{WitnessCertificate, WitnessVote};
 use management::wire::api::ProblemCode;
 use model::sentence;
@@ -101,7 +102,7 @@ pub(crate) async fn put(
     tracing::info!(who = %manager, "certificate of the witness saved");
     // It reads the database only when it starts.
     if matches!(app.host, Host::Systemd(_)) {
-        capture("systemctl", &["try-restart", UNIT], IMPORT_WAIT).await?;
+        systemctl::run(&["try-restart", UNIT], IMPORT_WAIT).await?;
     }
     Ok(StatusCode::NO_CONTENT)
 }
@@ -120,7 +121,7 @@ async fn import(folder: &str) -> Result<(), ApiError> {
     ];
     for (program, arguments) in commands {
         let ended = capture(program, arguments, IMPORT_WAIT).await?;
-        if ended.code != Some(0) {
+        if !ended.is_success() {
             return Err(ApiError::bad_request(unusable(ended.stderr.lines().next().unwrap_or(program))));
         }
     }
@@ -169,14 +170,16 @@ pub(crate) async fn vote() -> Result<Json<WitnessVote>, ApiError> {
     let until = Instant::now() + VOTE_WAIT;
     while !has_vote().await {
         if Instant::now() >= until {
-            let ended = run("journalctl", &["--unit", UNIT, "--lines", "2", "--output", "cat", "--quiet"]).await;
+            let ended =
+                capture("journalctl", &["--unit", UNIT, "--lines", "2", "--output", "cat", "--quiet"], RUN_WAIT).await;
             let log = ended.map(|ended| ended.stdout.lines().collect::<Vec<_>>().join(" | ")).unwrap_or_default();
             return Ok(Json(WitnessVote { votes: false, needs_restart: false, log }));
         }
         sleep(VOTE_POLL).await;
     }
     let is_configured = query::values("quorum.wait_for_all", ASK_WAIT).await.is_ok_and(|found| !found.is_empty());
-    let needs_restart = !is_configured && run("corosync-quorumtool", &["-s"]).await?.stdout.contains("WaitForAll");
+    let needs_restart =
+        !is_configured && capture("corosync-quorumtool", &["-s"], RUN_WAIT).await?.stdout.contains("WaitForAll");
     Ok(Json(WitnessVote { votes: true, needs_restart, log: String::new() }))
 }
 
@@ -185,8 +188,4 @@ async fn has_vote() -> bool {
         let of_nodes: u32 = votes.nodes.iter().filter(|node| node.is_member).map(|node| node.votes).sum();
         votes.votes_total > of_nodes
     })
-}
-
-async fn run(program: &str, arguments: &[&str]) -> Result<ProgramOutput, ApiError> {
-    Ok(capture(program, arguments, RUN_WAIT).await?)
 }

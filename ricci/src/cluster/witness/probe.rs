@@ -9,6 +9,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::State;
 use machine::atomic_files;
+use machine::process::capture;
 use management::setup::witness::{ProbeWitness, WitnessIdentity, WitnessProbe};
 use node::corosync::addresses::Addresses;
 use pinning::Trust;
@@ -19,7 +20,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use super::run;
+use super::RUN_WAIT;
 use crate::app::App;
 use crate::http::problem::ApiError;
 use crate::http::request_body::JsonBody;
@@ -78,7 +79,8 @@ async fn is_own(address: IpAddr) -> Result<bool, ApiError> {
     if address.is_loopback() || address.is_unspecified() {
         return Ok(true);
     }
-    Ok(!run("ip", &["-oneline", "address", "show", "to", &address.to_string()]).await?.stdout.trim().is_empty())
+    let shown = capture("ip", &["-oneline", "address", "show", "to", &address.to_string()], RUN_WAIT).await?;
+    Ok(!shown.stdout.trim().is_empty())
 }
 
 fn message(kind: u16, body: &[u8]) -> Vec<u8> {

@@ -15,7 +15,7 @@ use model::sentence::Sentence;
 
 use crate::host::programs::free_bytes;
 use crate::http::problem::ApiError;
-use crate::storage::{disk, end_of, facts, refused, run};
+use crate::storage::{disk, end_of, facts, refused, run, run_systemctl};
 
 const HELPER: &str = "/usr/libexec/ricci/folder_space";
 /// The magic numbers of ext4 and xfs, which preallocate and write a file in place.
@@ -96,7 +96,7 @@ pub(crate) async fn create(
     let differs =
         |present: &Vec<u8>| present != text.as_bytes() && present != text.replace("c-max-rate 2G; ", "").as_bytes();
     let has_volume = match space.volume(name).filter(|_| present.is_none()) {
-        Some((group, volume)) => end_of("lvm", &["lvs", &format!("{group}/{volume}")]).await?.code == Some(0),
+        Some((group, volume)) => end_of("lvm", &["lvs", &format!("{group}/{volume}")]).await?.is_success(),
         None => false,
     };
     if present.as_ref().map_or_else(|| has_volume || Path::new(&taken).exists(), differs) {
@@ -111,7 +111,7 @@ pub(crate) async fn create(
         atomic_files::remove(&path)?;
         return Err(error);
     }
-    if end_of("drbdsetup", &["status", name]).await?.code != Some(0) {
+    if !end_of("drbdsetup", &["status", name]).await?.is_success() {
         // New metadata would make DRBD overwrite what an earlier attempt has left, and a service may have used.
         let is_new = present.is_none() || !super::data::contents(name).await?.state.has_files();
         take(name, space, size_mb).await?;
@@ -122,7 +122,7 @@ pub(crate) async fn create(
             run("drbdadm", &["create-md", "--force", name]).await?;
         }
     }
-    run("systemctl", &["enable", "--now", &format!("drbd@{name}.target")]).await?;
+    run_systemctl(&["enable", "--now", &format!("drbd@{name}.target")]).await?;
     Ok(sentence!("DRBD resource {name} started", name))
 }
 
@@ -181,8 +181,8 @@ pub(super) async fn destroy(name: &str) -> Result<(), ApiError> {
     let Some(Folder { space, .. }) = read(name).await? else { return Ok(()) };
     // Fails while the device is in use.
     run("drbdsetup", &["down", name]).await?;
-    run("systemctl", &["disable", "--now", &format!("drbd@{name}.target")]).await?;
-    run("systemctl", &["stop", &format!("drbd@{name}.service")]).await?;
+    run_systemctl(&["disable", "--now", &format!("drbd@{name}.target")]).await?;
+    run_systemctl(&["stop", &format!("drbd@{name}.service")]).await?;
     helper("detach", name).await?;
     let groups = facts::groups().await?.usable;
     match space.volume(name).map(|(group, volume)| (groups.iter().find(|it| it.name == group), volume)) {

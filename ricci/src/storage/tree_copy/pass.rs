@@ -1,12 +1,13 @@
 //! `ricci copy-files`: one pass of a copy. Its caller has the time limit, and kills its process group.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use machine::atomic_files;
+use machine::process::inheriting;
 use management::setup::folders::CopyProgress;
 
 use super::Pass;
@@ -91,13 +92,9 @@ impl CopyFiles {
         self.report(CopyProgress { done_bytes: kept_bytes.min(scan.bytes), total_bytes: scan.bytes });
         let (output, writer) = std::io::pipe()?;
         // The final slash selects the contents of a directory.
-        let mut rsync = Command::new("rsync")
-            .args(OPTIONS.split(' '))
-            .args([std::path::absolute(&self.source)?.join(""), std::path::absolute(&self.target)?.join("")])
-            .stdin(Stdio::null())
-            .stdout(writer.try_clone()?)
-            .stderr(writer)
-            .spawn()
+        let folders = [std::path::absolute(&self.source)?.join(""), std::path::absolute(&self.target)?.join("")];
+        let arguments = OPTIONS.split(' ').map(OsString::from).chain(folders.map(OsString::from));
+        let mut rsync = inheriting::start_writing_to("rsync", arguments, writer)
             .context("cannot run rsync; install its package")?;
         let (mut errors, mut lasting, mut shown_mb) = (Vec::new(), None, None);
         for part in BufReader::new(output).split(b'\r').map_while(Result::ok) {

@@ -3,8 +3,9 @@
 use std::io::Read as _;
 use std::net::{ToSocketAddrs as _, UdpSocket};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
+use machine::process::inheriting;
 use management::setup::witness::{CERTIFICATE_BYTES_MAX, WitnessCertificate};
 use model::conf::cluster::qdevice::PORT;
 use procedures::Failure;
@@ -60,11 +61,13 @@ fn read_certificate(file: &str) -> Result<WitnessCertificate, CcsError> {
 /// checked, so they are safe in the remote shell.
 fn request_certificate(host: &str, cluster: &str) -> Result<WitnessCertificate, CcsError> {
     let is_here = Path::new(PROGRAM).exists() && is_this_machine(host);
-    let mut command = Command::new(if is_here { PROGRAM } else { "ssh" });
-    if !is_here {
-        command.args(["-o", "ConnectTimeout=10", "-o", "ServerAliveInterval=10", "-l", "root", "--", host, PROGRAM]);
-    }
-    let output = command.args(["certificate", cluster]).stdin(Stdio::null()).stderr(Stdio::inherit()).output();
+    let output = if is_here {
+        inheriting::blocking_output(PROGRAM, &["certificate", cluster], Stdio::inherit())
+    } else {
+        let options = ["-o", "ConnectTimeout=10", "-o", "ServerAliveInterval=10", "-l", "root"];
+        let arguments = [&options[..], &["--", host, PROGRAM, "certificate", cluster]].concat();
+        inheriting::blocking_output("ssh", &arguments, Stdio::inherit())
+    };
     match output {
         Ok(output) if output.status.success() => {
             Ok(WitnessCertificate { text: String::from_utf8_lossy(&output.stdout).into_owned() })

@@ -3,8 +3,10 @@
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use machine::process::stdout_or_empty;
+use machine::systemd::systemctl;
 use management::health::diagnosis::facts::{Firewall, OtherManager, Unit, Units, UnwritableFolder};
-use rgmanager::readiness::hazards::output;
+use rgmanager::readiness::hazards::LIMIT;
 use rustix::fs::{FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
 use serde_json::Value;
@@ -31,8 +33,8 @@ pub(super) async fn other_manager() -> Option<OtherManager> {
 }
 
 async fn unit(name: &str) -> Unit {
-    let shown =
-        output("systemctl", &["show", "--property=LoadState,ActiveState,SubState,Result,InvocationID", name]).await;
+    let properties = "--property=LoadState,ActiveState,SubState,Result,InvocationID";
+    let shown = systemctl::stdout_or_empty(&["show", properties, name], LIMIT).await;
     let value = |key: &str| shown.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap_or("");
     match (value("LoadState"), value("ActiveState"), value("SubState")) {
         (_, "failed", _) | (_, _, "auto-restart") => Unit::Failed { log: first_error(value("InvocationID")).await },
@@ -49,12 +51,13 @@ async fn unit(name: &str) -> Unit {
 /// Of one run of a unit. Later errors follow from the first.
 async fn first_error(invocation: &str) -> String {
     let run = format!("_SYSTEMD_INVOCATION_ID={invocation}");
-    let errors = output("journalctl", &["--quiet", "--output=cat", "--priority=err", "--lines=5", &run]).await;
+    let errors =
+        stdout_or_empty("journalctl", &["--quiet", "--output=cat", "--priority=err", "--lines=5", &run], LIMIT).await;
     if let Some(error) = errors.lines().next() {
         return error.trim().to_owned();
     }
     // corosync reports errors in its configuration before its log is set up.
-    output("journalctl", &["--quiet", "--output=cat", "--lines=1", &run]).await.trim().to_owned()
+    stdout_or_empty("journalctl", &["--quiet", "--output=cat", "--lines=1", &run], LIMIT).await.trim().to_owned()
 }
 
 /// Also returns the UDP ports that its rules accept.
@@ -62,7 +65,10 @@ pub(super) async fn firewall(places: &NodePaths) -> (Option<Firewall>, Vec<Range
     if !places.systemd {
         return (None, Vec::new());
     }
-    let (nftables, iptables) = tokio::join!(output("nft", &["--json", "list", "ruleset"]), output("iptables", &["-S"]));
+    let (nftables, iptables) = tokio::join!(
+        stdout_or_empty("nft", &["--json", "list", "ruleset"], LIMIT),
+        stdout_or_empty("iptables", &["-S"], LIMIT)
+    );
     let ruleset = serde_json::from_str(&nftables).unwrap_or_default();
     let chains = dropping_chains(&ruleset);
     let firewall = if chains.iter().any(|chain| chain.iter().any(|word| word == "firewalld")) {
@@ -98,7 +104,7 @@ fn accepted_ports(ruleset: &Value, iptables: &str) -> Vec<RangeInclusive<u16>> {
 /// The last lines of corosync-qdevice, which repeats its error at each attempt.
 pub(super) async fn qdevice_log() -> Vec<String> {
     let options = ["--quiet", "--boot", "--output=cat", "--lines=2", "_SYSTEMD_UNIT=corosync-qdevice.service"];
-    output("journalctl", &options).await.lines().map(str::to_owned).collect()
+    stdout_or_empty("journalctl", &options, LIMIT).await.lines().map(str::to_owned).collect()
 }
 
 /// The input chains of those tables that drop or reject anything, from libnftables-json(5).
@@ -129,7 +135,7 @@ pub(super) async fn unwritable(places: &NodePaths) -> Option<UnwritableFolder> {
     };
     let (folder, full) = super::within(refused).await??;
     let folder = folder.display().to_string();
-    let mounts = output("findmnt", &["--noheadings", "--output=TARGET", "--target", &folder]).await;
+    let mounts = stdout_or_empty("findmnt", &["--noheadings", "--output=TARGET", "--target", &folder], LIMIT).await;
     let mount_point = mounts.lines().last().unwrap_or(&folder).to_owned();
     Some(UnwritableFolder { folder, mount_point, full })
 }

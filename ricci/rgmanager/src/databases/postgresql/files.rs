@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use engine::database::{Position, Timeline};
+use machine::cgroup;
 use model::conf::services::databases::Database;
 use node::databases::entries;
 use node::databases::postgresql::Layout;
@@ -136,7 +137,7 @@ impl Files {
 
     /// The server of the cluster's unit. The file may be left from a crash, or belong to another server.
     pub(super) fn postmaster(&self) -> Option<Postmaster> {
-        Postmaster::read(&self.read("postmaster.pid")?).filter(|it| unit::has_process(&self.unit, it.pid))
+        Postmaster::read(&self.read("postmaster.pid")?).filter(|it| cgroup::unit_has_process(&self.unit, it.pid))
     }
 
     pub(super) async fn control(&self) -> DriverResult<Control> {

@@ -25,6 +25,7 @@ use std::time::{Duration, Instant};
 
 use engine::database::{Job, Position, Role};
 use machine::atomic_files::off_loop;
+use machine::cgroup;
 use model::conf::services::databases::Database;
 use model::ids::{NodeId, NodeName, Time};
 use model::status::ServerVersion;
@@ -510,7 +511,9 @@ impl Server for Postgresql {
         let pid = files.read("postmaster.pid").and_then(|text| Postmaster::read(&text)).map(|it| it.pid);
         let uses_data = |pid: &u32| {
             let folder = std::fs::read_link(format!("/proc/{pid}/cwd")).ok();
-            folder.is_some() && folder == files.layout.data.canonicalize().ok() && !unit::has_process(&files.unit, *pid)
+            folder.is_some()
+                && folder == files.layout.data.canonicalize().ok()
+                && !cgroup::unit_has_process(&files.unit, *pid)
         };
         match pid.filter(uses_data) {
             Some(pid) => Err(format!("a server outside of the cluster uses {}; stop process {pid}", files.data())),

@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use machine::systemd;
+use machine::systemd::{self, systemctl};
 use management::health::diagnosis::facts::{ProgramFault, ProgramProblem};
 use model::agents::{mapping, servers};
 use model::conf::services::start_order;
 use model::conf::types::{Conf, Node, Resource};
 
-use super::{LIMIT, output};
+use super::LIMIT;
 
 /// A second mount destroys these.
 const EXCLUSIVE_TYPES: [&str; 5] = ["btrfs", "ext2", "ext3", "ext4", "xfs"];
 
 pub(super) async fn is_cluster_enabled() -> Option<bool> {
-    match output("systemctl", &["is-enabled", "rgmanager"]).await.trim() {
+    match systemctl::stdout_or_empty(&["is-enabled", "rgmanager"], LIMIT).await.trim() {
         "enabled" => Some(true),
         "disabled" => Some(false),
         _ => None,

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use machine::ping::ping;
-use machine::process::capture;
+use machine::process::stdout_or_empty;
 use management::health::diagnosis::facts::{ConfFile, Interface, NodeFacts, Outline};
 use model::conf::types::{Conf, Node};
 use model::ids::NodeName;
@@ -16,17 +16,12 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 
 /// Time limit of each source.
-const LIMIT: Duration = Duration::from_secs(3);
+pub const LIMIT: Duration = Duration::from_secs(3);
 const ECHO_WAIT: Duration = Duration::from_millis(300);
 /// The first large request may only teach the kernel the MTU of the path.
 const ECHO_ROUNDS: usize = 4;
 /// The headers of IPv4 and ICMP, and the mark of a request. IPv6 has 20 bytes more.
 const ECHO_BYTES: usize = 44;
-
-/// The output of a program; empty if it is missing or too slow.
-pub async fn output(program: &str, arguments: &[&str]) -> String {
-    capture(program, arguments, LIMIT).await.map(|ended| ended.stdout).unwrap_or_default()
-}
 
 /// `address`: that of the node's first link, if corosync may not be running.
 pub async fn gather(conf: &Conf, node: &Node, address: Option<String>) -> NodeFacts {
@@ -64,7 +59,7 @@ async fn loses_large_packets(other: NodeLinks, mtu: Option<u32>) -> Option<NodeN
 /// The interface that has an address.
 async fn interface(address: Option<String>) -> Option<Interface> {
     let address: IpAddr = address?.parse().ok()?;
-    let shown = output("ip", &["-json", "address", "show", "to", &address.to_string()]).await;
+    let shown = stdout_or_empty("ip", &["-json", "address", "show", "to", &address.to_string()], LIMIT).await;
     let links: Value = serde_json::from_str(&shown).ok()?;
     let link = links.as_array()?.iter().find(|link| link.get("ifname").is_some())?;
     let prefix = link["addr_info"].as_array()?.iter().find_map(|it| u32::try_from(it["prefixlen"].as_u64()?).ok())?;

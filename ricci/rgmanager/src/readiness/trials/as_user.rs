@@ -6,7 +6,7 @@ use super::run;
 pub(super) async fn output_as(user: Option<&[String; 2]>, command: &[&str]) -> Option<String> {
     let switch = user.into_iter().flat_map(|[user, group]| ["setpriv", user, group, "--init-groups"]);
     let line = Vec::from_iter(switch.chain(command.iter().copied()));
-    run(line[0], &line[1..]).await.filter(|ended| ended.code == Some(0)).map(|ended| ended.stdout)
+    run(line[0], &line[1..]).await.filter(|ended| ended.is_success()).map(|ended| ended.stdout)
 }
 
 /// `None`: the script has not run to its end.

@@ -111,7 +111,7 @@ fn system_time(at: Time) -> SystemTime {
 }
 
 async fn fails(program: &str, arguments: &[&str]) -> bool {
-    run(program, arguments).await.is_some_and(|ended| ended.code != Some(0))
+    run(program, arguments).await.is_some_and(|ended| !ended.is_success())
 }
 
 /// Parses text as a unit file, and as the settings of a server. Only for tests with malformed input.

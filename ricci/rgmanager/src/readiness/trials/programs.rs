@@ -159,7 +159,7 @@ impl Step<'_> {
     async fn libraries(&mut self, path: &str, launch: &Launch) {
         let listed = run("setpriv", &["--reuid=65534", "--regid=65534", "--clear-groups", "ldd", path]).await;
         // A static program has no libraries, but ldd also fails for one that it cannot read.
-        if listed.is_none_or(|it| missing_libraries(&it.stdout).is_empty() && it.code == Some(0)) {
+        if listed.is_none_or(|it| missing_libraries(&it.stdout).is_empty() && it.is_success()) {
             return;
         }
         // The environment or the mounts of the unit may supply them.

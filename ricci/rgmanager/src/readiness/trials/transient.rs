@@ -103,7 +103,7 @@ impl Step<'_> {
         };
         line.extend(outer.into_iter().map(|word| word.replace('$', "$$")));
         let arguments: Vec<&str> = line.iter().map(String::as_str).chain(command.iter().copied()).collect();
-        run("systemd-run", &arguments).await.filter(|ended| ended.code == Some(0)).ok_or_else(failed)?;
+        run("systemd-run", &arguments).await.filter(|ended| ended.is_success()).ok_or_else(failed)?;
         let written = run("tail", &["--bytes=60K", &file.0.to_string_lossy()]).await.ok_or_else(failed)?.stdout;
         let (output, code) = written.rsplit_once("\nexit ").ok_or_else(failed)?;
         let code = code.trim().parse().map_err(|_| failed())?;

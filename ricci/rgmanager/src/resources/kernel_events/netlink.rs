@@ -8,10 +8,9 @@ use std::net::IpAddr;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use machine::netlink::{
-    DATAGRAM_MAX, Link, OwnAddress, RTM_DELADDR, RTM_DELLINK, RTM_NEWADDR, RTM_NEWLINK, messages, number_u32,
+    self, DATAGRAM_MAX, Link, OwnAddress, RTM_DELADDR, RTM_DELLINK, RTM_NEWADDR, RTM_NEWLINK, messages, number_u32,
 };
-use rustix::net::netlink::SocketAddrNetlink;
-use rustix::net::{AddressFamily, RecvFlags, SocketFlags, SocketType, bind, recv, socket_with};
+use rustix::net::{RecvFlags, recv};
 
 /// Groups of rtnetlink: links, IPv4 addresses, IPv6 addresses (RTMGRP_*).
 const GROUPS: u32 = 0x1 | 0x10 | 0x100;
@@ -36,11 +35,7 @@ pub(super) struct Netlink {
 
 impl Netlink {
     pub(super) fn open() -> io::Result<Self> {
-        let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-        // The default protocol is NETLINK_ROUTE.
-        let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, None)?;
-        bind(&socket, &SocketAddrNetlink::new(0, GROUPS))?;
-        Ok(Self { socket, buffer: vec![0; DATAGRAM_MAX], links: BTreeMap::new() })
+        Ok(Self { socket: netlink::subscribe(GROUPS)?, buffer: vec![0; DATAGRAM_MAX], links: BTreeMap::new() })
     }
 
     pub(super) fn fd(&self) -> BorrowedFd<'_> {

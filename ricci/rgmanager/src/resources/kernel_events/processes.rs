@@ -9,6 +9,7 @@ use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
+use machine::cgroup;
 use rustix::fs::inotify;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
@@ -117,9 +118,8 @@ fn has_ended(pidfd: &OwnedFd) -> bool {
 }
 
 /// The processes of a cgroup whose parent is not in it.
-fn leaders(cgroup: &Path) -> Vec<Pid> {
-    let Ok(text) = std::fs::read_to_string(cgroup.join("cgroup.procs")) else { return Vec::new() };
-    let all: BTreeSet<i32> = text.lines().filter_map(|line| line.parse().ok()).collect();
+fn leaders(path: &Path) -> Vec<Pid> {
+    let all: BTreeSet<i32> = cgroup::own_processes(path).into_iter().flat_map(i32::try_from).collect();
     all.iter()
         .filter(|pid| parent(**pid).is_some_and(|parent| !all.contains(&parent)))
         .filter_map(|pid| Pid::from_raw(*pid))

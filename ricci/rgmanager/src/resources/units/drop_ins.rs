@@ -12,8 +12,7 @@ use std::time::Duration;
 
 use machine::atomic_files::{self, FileError, off_loop};
 use machine::mutex::lock;
-use machine::systemd::systemctl::succeeds;
-use machine::systemd::{ANSWER_WAIT, Bus, BusError, GUARD_FILE, Server, UNITS_MAX, redirects};
+use machine::systemd::{ANSWER_WAIT, Bus, BusError, GUARD_FILE, Server, UNITS_MAX, redirects, systemctl};
 use model::agents::servers::{self, ConfiguredServer};
 use model::conf::types::Conf;
 use tokio::sync::{Notify, watch};
@@ -193,7 +192,7 @@ pub async fn remove_guards(places: &SystemPaths) {
 }
 
 async fn reload(places: &SystemPaths) -> bool {
-    let is_done = succeeds(&places.systemctl, &["daemon-reload"]).await;
+    let is_done = systemctl::succeeds_at(&places.systemctl, &["daemon-reload"]).await;
     if !is_done {
         tracing::warn!("systemd did not reload its units; run systemctl daemon-reload");
     }

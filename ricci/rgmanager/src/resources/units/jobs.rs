@@ -44,7 +44,7 @@ impl Jobs<'_> {
         for name in self.units {
             let Ok(unit) = bus.state(name).await else { continue };
             if let Some(job) = unit.job.filter(|_| unit.active != "activating" && !unit.is_stopping()) {
-                is_canceled |= systemctl::succeeds(&self.places.systemctl, &["cancel", &job.to_string()]).await;
+                is_canceled |= systemctl::succeeds_at(&self.places.systemctl, &["cancel", &job.to_string()]).await;
             }
         }
         is_canceled
