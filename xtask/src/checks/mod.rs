@@ -1,6 +1,7 @@
 //! `cargo xtask check` and `tidy`: formatting, lints, licences, and the project's own conventions.
 
 pub(crate) mod all;
+mod boundaries;
 mod citations;
 mod layers;
 pub(crate) mod licences;

@@ -1,0 +1,87 @@
+//! What only one crate may do: `ricci/machine` alone touches the operating system. Called by `tidy`.
+
+use std::path::Path;
+
+/// A text that the product's code in a folder must not contain, and what to use instead.
+struct Rule {
+    folder: &'static str,
+    text: &'static str,
+    instead: &'static str,
+}
+
+const MACHINE: &str = "ricci/machine";
+/// It uses only the standard library, so that it links in a moment.
+const LAUNCHER: &str = "ricci/src/launcher.rs";
+
+const OF_MACHINE: [Rule; 8] = [
+    Rule { folder: "", text: "Command::new(", instead: "machine::process" },
+    // The other crates name the program in advice, and find it in imported files.
+    Rule { folder: "ricci", text: "\"systemctl\"", instead: "machine::systemd::systemctl" },
+    Rule { folder: "ricci", text: "/systemctl\"", instead: "machine::systemd::systemctl" },
+    Rule { folder: "", text: "\"/var/lib/dpkg", instead: "machine::packages" },
+    Rule { folder: "", text: "\"/var/lib/rpm", instead: "machine::packages" },
+    Rule { folder: "", text: "\"/sys/fs/cgroup", instead: "machine::cgroup" },
+    Rule { folder: "", text: "\"cgroup.procs\"", instead: "machine::cgroup" },
+    Rule { folder: "", text: "AddressFamily::NETLINK", instead: "machine::netlink" },
+];
+
+pub(super) fn check(path: &Path, text: &str, complaints: &mut Vec<String>) {
+    if !is_product(path) || path.starts_with(MACHINE) || path == Path::new(LAUNCHER) {
+        return;
+    }
+    for (number, line) in code(text) {
+        for rule in OF_MACHINE.iter().filter(|rule| path.starts_with(rule.folder) && line.contains(rule.text)) {
+            let place = format!("{}:{number}", path.display());
+            complaints.push(format!("{place}: {} is only allowed in {MACHINE}; use {}", rule.text, rule.instead));
+        }
+    }
+}
+
+fn is_product(path: &Path) -> bool {
+    let is_test = ["tests.rs", "layout_test.rs"].iter().any(|name| path.ends_with(name));
+    let is_tool = ["tests", "xtask"].iter().any(|folder| path.starts_with(folder));
+    path.iter().any(|part| part == "src") && !is_test && !is_tool
+}
+
+/// The numbered lines before the tests of a file, without comments.
+fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    let lines = text.lines().take_while(|line| *line != "mod tests {");
+    (1..).zip(lines).filter(|(_, line)| !line.trim_start().starts_with("//"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn complaints(path: &str, text: &str) -> Vec<String> {
+        let mut complaints = Vec::new();
+        check(Path::new(path), text, &mut complaints);
+        complaints
+    }
+
+    #[test]
+    fn only_the_machine_crate_starts_programs() {
+        let start = "fn f() {\n    Command::new(\"ip\");\n}\n";
+        assert_eq!(
+            complaints("ricci/src/leave.rs", start),
+            ["ricci/src/leave.rs:2: Command::new( is only allowed in ricci/machine; use machine::process"]
+        );
+        for path in ["ricci/machine/src/process/mod.rs", "ricci/tests/cli/main.rs", "tests/lab/src/lib.rs"] {
+            assert_eq!(complaints(path, start).len(), 0, "{path}");
+        }
+        assert_eq!(complaints("ricci/src/leave.rs", &format!("mod tests {{\n{start}}}\n")).len(), 0);
+    }
+
+    #[test]
+    fn systemctl_and_dpkg_are_refused_in_code_but_not_in_advice() {
+        for (line, expected) in [
+            ("run(\"systemctl\", &[])", 1),
+            ("capture(\"/usr/bin/systemctl\", &[])", 1),
+            ("read(\"/var/lib/dpkg/status\")", 1),
+            ("sentence!(\"run: systemctl start ricci\")", 0),
+            ("// run(\"systemctl\", &[])", 0),
+        ] {
+            assert_eq!(complaints("ricci/node/src/secrets.rs", line).len(), expected, "{line}");
+        }
+    }
+}
