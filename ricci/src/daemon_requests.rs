@@ -1,10 +1,10 @@
-//! Answers the requests of this node's rgmanager (`rgmanager::ricci_sockets`), on sockets that only root can use.
+//! Answers the requests of this node's rgmanager (`node::ricci_sockets`), on sockets that only root can use.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-use rgmanager::ricci_sockets::MESSAGE_BYTES_MAX;
+use node::ricci_sockets::MESSAGE_BYTES_MAX;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -2,11 +2,10 @@
 
 use machine::atomic_files;
 use management::wire::api::ProblemCode;
+use node::conf::store;
 use node::corosync::addresses;
 use node::fencing::device_addresses::FenceAddresses;
-use rgmanager::conf::store;
-use rgmanager::resources::paths;
-use rgmanager::resources::units::drop_ins;
+use rgmanager::resources::without_cluster;
 
 use super::app::App;
 use super::host::{Daemon, Host};
@@ -30,7 +29,7 @@ pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
     tasks::forget(app).await?;
     if matches!(app.host, Host::Systemd(_)) {
         super::storage::remove_sbd().await?;
-        drop_ins::remove_guards(&paths::SystemPaths::default()).await;
+        without_cluster::remove_guards().await;
     }
     // Delete cluster.conf last. While it exists, the node belongs to the cluster and the request can be retried.
     let of_rgmanager = &app.options.cluster_state_dir;

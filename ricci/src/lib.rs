@@ -25,7 +25,7 @@ mod managers;
 pub mod options;
 mod rebuild;
 mod servers;
-mod service_files;
+pub mod service_files;
 pub mod storage;
 mod take_over;
 

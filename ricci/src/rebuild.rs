@@ -13,7 +13,7 @@ use engine::{Intent, Intents};
 use machine::atomic_files::{self, off_loop};
 use model::ids::ServiceName;
 use model::sentence;
-use rgmanager::conf::store::INTENTS;
+use node::conf::store::INTENTS;
 use serde::Serialize;
 
 use crate::app::App;

@@ -6,10 +6,10 @@ use machine::cgroup::Cgroups;
 use model::conf::document::encoding::NotText;
 use model::ids::NodeName;
 use model::status::Alarm;
+use node::conf::store::{FileError, Paths};
 use node::corosync::query;
+use node::fencing::fence_agents::FenceAgents;
 
-use super::conf::store::{FileError, Paths};
-use super::fencing::fence_agents::FenceAgents;
 use super::fencing::watchdog::WatchdogError;
 use super::resources::paths::SystemPaths;
 

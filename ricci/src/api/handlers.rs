@@ -30,8 +30,7 @@ use model::detection;
 use model::ids::{NodeName, RequestId, ServiceName};
 use model::placement::why::{Assumption, Explanation, Prediction};
 use model::status::{Answer, ClusterStatus, Outcome, Request, StreamItem, StreamPosition, failure_watch};
-use rgmanager::conf::store::PAUSES;
-use rgmanager::membership::pauses;
+use node::conf::store::{self, PAUSES};
 use serde::Deserialize;
 
 use super::openapi;
@@ -141,7 +140,8 @@ pub(crate) async fn node(State(app): AppState) -> JsonResult<NodeReport> {
         watches: watches(&app).await,
         distribution: machine::packages::distribution::here(),
         other_cluster,
-        pauses: pauses::read(&app.options.cluster_state_dir.join(PAUSES)).map(detection::pauses::Pauses::summarized),
+        pauses: store::read_pauses(&app.options.cluster_state_dir.join(PAUSES))
+            .map(detection::pauses::Pauses::summarized),
     }))
 }
 

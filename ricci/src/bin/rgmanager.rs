@@ -8,11 +8,11 @@ use std::time::Duration;
 use clap::Parser;
 use engine::ExitReason;
 use machine::cgroup::Cgroups;
+use node::conf::store::Paths;
+use node::fencing::fence_agents::FenceAgents;
 use node::secrets::Secrets;
-use rgmanager::conf::store::Paths;
 use rgmanager::daemon::log;
 use rgmanager::daemon::startup::{self, DaemonExit, Options, StartError};
-use rgmanager::fencing::fence_agents::FenceAgents;
 use rgmanager::resources::paths::SystemPaths;
 
 /// The loop runs on the main thread; these do the reading, writing and waiting beside it.

@@ -11,10 +11,8 @@ use machine::atomic_files::off_loop;
 use management::wire::clean_leave::CleanLeaveAnswer;
 use management::wire::managers::KeyProof;
 use model::ids::{NodeId, NodeName};
-use node::{clean_leave, other_managers};
-use rgmanager::resources::paths::SystemPaths;
-use rgmanager::resources::started_services::StartRecords;
-use rgmanager::ricci_sockets;
+use node::started_services::{self, StartRecords};
+use node::{clean_leave, other_managers, ricci_sockets};
 
 use super::peers::{check_proof, places};
 use crate::app::App;
@@ -66,7 +64,7 @@ async fn own_leave(app: &App) -> Option<NodeId> {
     let socket = app.options.socket.clone();
     let boot = app.boot_id.clone();
     off_loop(move || {
-        let has_started_services = !StartRecords::new(SystemPaths::default().started).read().is_empty();
+        let has_started_services = !StartRecords::new(started_services::FOLDER.into()).read().is_empty();
         let may_run_services = has_started_services || other_managers::running().is_some();
         clean_leave::read(&socket, &boot).filter(|_| !may_run_services)
     })

@@ -14,8 +14,8 @@ use model::conf::{Document, Finding, Severity, agent_validation};
 use model::control_socket::{PutConfResult, Reply, STORE_LIMIT, SocketRequest};
 use model::ids::{ConfDigest, ConfVersion};
 use model::sentence;
+use node::conf::validation;
 use node::corosync::conf::{self, Purpose, is_fatal};
-use rgmanager::conf::validation;
 
 use super::{corosync_key, other_cluster};
 use crate::app::App;

@@ -19,8 +19,8 @@ use model::conf::types::Conf;
 use model::conf::{agent_validation, digest, load};
 use model::control_socket::{Reply, SocketRequest};
 use model::status::ClusterStatus;
+use node::conf::store;
 use node::corosync::query;
-use rgmanager::conf::store;
 
 use super::{conf, corosync_key, other_cluster};
 use crate::app::App;

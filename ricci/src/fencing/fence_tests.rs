@@ -21,9 +21,8 @@ use model::control_socket::{FenceOperation, Reply, SocketRequest};
 use model::sentence;
 use node::agents::catalogue::mask;
 use node::corosync::conf;
-use node::fencing::ipmi_password;
+use node::fencing::{fence_agents, hypervisor, ipmi_password, own_bmc};
 use node::secrets::ResolvedArguments;
-use rgmanager::fencing::{fence_agents, hypervisor, own_bmc};
 
 use crate::app::App;
 use crate::control_socket::unexpected;
@@ -100,7 +99,7 @@ pub(crate) async fn hardware() -> Json<FenceHardware> {
         let firmware = ["sys_vendor", "bios_vendor", "bios_version"].map(read).concat();
         let platform =
             platforms::detect(&virtualization, &firmware, board.is_some() || Path::new("/dev/ipmi0").exists());
-        let watchdog_problem = rgmanager::watchdog_problem(Path::new("/"), &conf::hostname());
+        let watchdog_problem = node::fencing::watchdog_devices::watchdog_problem(Path::new("/"), &conf::hostname());
         FenceHardware { board, has_watchdog: watchdog_problem.is_none(), watchdog_problem, platform }
     });
     Json(report.await)

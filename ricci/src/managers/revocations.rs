@@ -2,6 +2,7 @@
 //! joins. Each node keeps its own record, because the cluster may be stopped, or continue with another history.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,8 +14,8 @@ use management::wire::managers::{FINGERPRINT_DIGITS, PairedManager, PairedManage
 use model::attributes::{AttributeChange, Scope};
 use model::control_socket::{Reply, SocketRequest};
 use model::ids::Time;
+use node::conf::store::{self, FileError, INTENTS};
 use node::fingerprint::Fingerprint;
-use rgmanager::conf::store::{INTENTS, saved_cluster_attributes};
 use tokio::sync::Mutex;
 
 use crate::app::App;
@@ -146,4 +147,12 @@ async fn reconcile(app: &App, shared: &RevocationTimes, new: Option<Fingerprint>
     }
     result?;
     Ok(is_complete)
+}
+
+/// The attributes of the cluster as rgmanager has last saved them, for the time when it does not run.
+fn saved_cluster_attributes(state_dir: &Path) -> Result<model::attributes::Values, FileError> {
+    let path = state_dir.join(INTENTS);
+    let Some(bytes) = store::read(&path)? else { return Ok(model::attributes::Values::new()) };
+    let intents = serde_json::from_slice::<engine::Intents>(&bytes);
+    intents.map(|intents| intents.attributes.cluster).map_err(|error| FileError::Read { path, source: error.into() })
 }

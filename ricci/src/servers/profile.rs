@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use machine::systemd::{Bus, Server, is_needed_by_node};
 use management::wire::servers::{DataDirectory, Port, PortAnswer, Profile};
 use model::conf::services::client_checks::CheckKind;
-use rgmanager::passes_client_check;
+use node::client_checks::passes_client_check;
 
 use super::data_folders;
 use super::listeners::Socket;

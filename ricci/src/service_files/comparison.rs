@@ -10,13 +10,14 @@ use model::feature::Feature;
 use model::ids::NodeName;
 use model::rhel6_text::shell_word;
 use model::sentence;
-use rgmanager::service_files::normalize::ContentSummary;
-use rgmanager::service_files::rules::{DifferenceKind, compare};
-use rgmanager::service_files::version::changed;
-use rgmanager::service_files::watch::{ScanResponse, ScanTrigger};
-use rgmanager::service_files::{Result, proposal};
+use node::service_files::Result;
+use node::service_files::messages::{ScanResponse, ScanTrigger};
+use node::service_files::version::changed;
 
 use super::context::{Context, Proposal, lock};
+use super::local::normalize::ContentSummary;
+use super::local::proposal;
+use super::local::rules::{DifferenceKind, compare};
 use super::peer::{Listing, Question};
 use super::releases::{self, ReleaseComparison};
 

@@ -4,11 +4,11 @@ use management::wire::service_files::{file_list, sync_command};
 use model::ids::NodeName;
 use model::rhel6_text::shell_word;
 use model::sentence;
-use rgmanager::service_files::rules::{Conflict, Plan};
-use rgmanager::service_files::version::Version;
-use rgmanager::service_files::watch::ScanResponse;
+use node::service_files::messages::ScanResponse;
+use node::service_files::version::Version;
 
 use super::context::Context;
+use super::local::rules::{Conflict, Plan};
 
 /// `node` has not taken the version of `owner`, which is the present or the former one.
 pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan, version: &Version) -> ScanResponse {

@@ -14,17 +14,17 @@ use model::sentence;
 use model::sentence::{Sentence, Text};
 use model::status::{ClusterStatus, ServiceStatus};
 use node::corosync::addresses::Addresses;
-use rgmanager::service_files::Result;
-use rgmanager::service_files::edits::Edits;
-use rgmanager::service_files::normalize::NodeNames;
-use rgmanager::service_files::program_roots::ProgramRoots;
-use rgmanager::service_files::programs::ProgramScanner;
-use rgmanager::service_files::replica::Replica;
-use rgmanager::service_files::scan::Scanner;
-use rgmanager::service_files::store::Store;
-use rgmanager::service_files::version::{Tree, Version};
+use node::service_files::Result;
+use node::service_files::store::Store;
+use node::service_files::version::{Tree, Version};
 
 use super::fallback::FailedFiles;
+use super::local::edits::Edits;
+use super::local::normalize::NodeNames;
+use super::local::program_roots::ProgramRoots;
+use super::local::programs::ProgramScanner;
+use super::local::replica::Replica;
+use super::local::scan::Scanner;
 use super::reviews::Reviews;
 use super::served::LoadedVersion;
 use crate::app::App;
@@ -192,7 +192,7 @@ impl Context {
     }
 
     pub(super) fn own_names(&self) -> BTreeSet<String> {
-        rgmanager::service_files::own_names(&self.conf)
+        super::local::own_names(&self.conf)
     }
 
     /// `theirs`: the `own_names` of another node. An address that both have, as that of Docker's bridge, names neither.

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use model::ids::NodeName;
-use rgmanager::service_files::Result;
-use rgmanager::service_files::store::Store;
-use rgmanager::service_files::watch::{ScanRequest, ScanResponse, ScanTrigger, socket_beside};
+use node::service_files::Result;
+use node::service_files::messages::{ScanRequest, ScanResponse, ScanTrigger, socket_beside};
+use node::service_files::store::Store;
 
 use super::context::{Context, STATUS_LIFE, ScanHistory};
 use super::{comparison, fallback, owner, standby};

@@ -7,16 +7,16 @@ use std::sync::Arc;
 use commands::terminal::clock;
 use management::wire::service_files::{file_list, sync_command};
 use model::sentence;
-use rgmanager::service_files::Result;
-use rgmanager::service_files::change::FileChange;
-use rgmanager::service_files::fallback::Fallback;
-use rgmanager::service_files::replica::Replica;
-use rgmanager::service_files::served::Usage;
-use rgmanager::service_files::store::StartMark;
-use rgmanager::service_files::version::Tree;
-use rgmanager::service_files::watch::ScanResponse;
+use node::service_files::Result;
+use node::service_files::change::FileChange;
+use node::service_files::messages::ScanResponse;
+use node::service_files::store::StartMark;
+use node::service_files::version::Tree;
 
 use super::context::{Context, ScanHistory};
+use super::local::fallback::Fallback;
+use super::local::replica::Replica;
+use super::local::served::Usage;
 use super::served::is_stable;
 
 /// The files with which the last starts on this node have failed.

@@ -1,4 +1,4 @@
-//! Compares and copies the files that follow a service; `rgmanager::service_files` has the rules and the disk.
+//! Compares and copies the files that follow a service; `local` has the rules and the disk.
 //!
 //! rgmanager asks for each look (`daemon_socket`): the `owner` records versions, and a `standby` fetches them from its
 //! `peer`. `comparison` serves files that are not declared, and `steps` the calls of luci and `ccs`. `context` is what
@@ -10,6 +10,7 @@ mod conflicts;
 mod context;
 mod daemon_socket;
 mod fallback;
+pub mod local;
 mod owner;
 mod packing;
 mod peer;

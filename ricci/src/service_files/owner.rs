@@ -12,16 +12,15 @@ use model::ids::NodeName;
 use model::rhel6_text::shell_word;
 use model::sentence;
 use model::sentence::Sentence;
-use rgmanager::service_files::Result;
-use rgmanager::service_files::edits::Edits;
-use rgmanager::service_files::replica::{Replica, UnappliedVersion};
-use rgmanager::service_files::rules::Conflict;
-use rgmanager::service_files::scan::is_changing;
-use rgmanager::service_files::version::{Tree, changed};
-use rgmanager::service_files::watch::{ScanResponse, ScanTrigger};
+use node::service_files::messages::{ScanResponse, ScanTrigger};
+use node::service_files::version::{Tree, changed};
+use node::service_files::{Result, is_changing};
 
 use super::conflicts::{of_conflict, of_held};
 use super::context::{Context, ScanHistory, lock};
+use super::local::edits::Edits;
+use super::local::replica::{Replica, UnappliedVersion};
+use super::local::rules::Conflict;
 use super::peer::Question;
 use super::served;
 

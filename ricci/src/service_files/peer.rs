@@ -9,14 +9,14 @@ use commands::cluster::peer_client::{PeerClient, address_of, body};
 use model::conf::services::service_files::FileSet;
 use model::ids::{NodeName, ServiceName};
 use model::sentence;
+use node::service_files::Result;
+use node::service_files::version::{BYTES_MAX, Tree, Version};
 use reqwest::StatusCode;
-use rgmanager::service_files::Result;
-use rgmanager::service_files::served::ServedVersion;
-use rgmanager::service_files::version::{BYTES_MAX, Tree, Version};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::context::{Context, lock};
+use super::local::served::ServedVersion;
 use crate::cluster::peers::places;
 
 pub(super) const TOPIC: &str = "files";

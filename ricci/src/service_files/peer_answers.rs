@@ -12,13 +12,13 @@ use model::agents::footprint::{FootprintItem, things};
 use model::conf::services::start_order::start_order;
 use model::ids::NodeName;
 use model::sentence;
-use rgmanager::service_files::Result;
-use rgmanager::service_files::replica::Replica;
-use rgmanager::service_files::version::FileEntry;
-use rgmanager::service_files::watch::{ScanRequest, ScanResponse, ScanTrigger};
+use node::service_files::Result;
+use node::service_files::messages::{ScanRequest, ScanResponse, ScanTrigger};
+use node::service_files::version::FileEntry;
 use serde::Serialize;
 
 use super::context::{Context, STATUS_LIFE};
+use super::local::replica::Replica;
 use super::peer::{Envelope, Offer, PROOF_HEADER, Question, TOPIC};
 use super::{comparison, daemon_socket, releases};
 use crate::app::App;

@@ -8,13 +8,14 @@ use model::conf::services::service_files::{FileSet, is_within};
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::Sentence;
-use rgmanager::service_files::program_roots::ProgramRoots;
-use rgmanager::service_files::programs::ProgramListing;
-use rgmanager::service_files::{Result, proposal};
+use node::service_files::Result;
 use serde::{Deserialize, Serialize};
 
 use super::comparison::{is_declared, open_paths};
 use super::context::{Context, lock};
+use super::local::program_roots::ProgramRoots;
+use super::local::programs::ProgramListing;
+use super::local::proposal;
 use super::peer::Question;
 
 type Listings = BTreeMap<String, Result<ProgramListing>>;

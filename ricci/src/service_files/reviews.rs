@@ -5,8 +5,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use model::conf::services::service_files::FileSet;
-use rgmanager::service_files::replica::IncomingVersion;
-use rgmanager::service_files::version::{Tree, changed, copy_entries};
+use node::service_files::version::{Tree, changed, copy_entries};
+
+use super::local::replica::IncomingVersion;
 
 const KEPT: usize = 8;
 

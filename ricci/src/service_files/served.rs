@@ -8,12 +8,12 @@ use model::ids::NodeName;
 use model::rhel6_text::shell_word;
 use model::sentence;
 use model::sentence::Sentence;
-use rgmanager::service_files::Result;
-use rgmanager::service_files::served::{self, ServedVersion, Usage};
-use rgmanager::service_files::version::Version;
-use rgmanager::service_files::watch::ScanResponse;
+use node::service_files::Result;
+use node::service_files::messages::ScanResponse;
+use node::service_files::version::Version;
 
 use super::context::{Context, ScanHistory};
+use super::local::served::{self, ServedVersion, Usage};
 use super::peer::Question;
 use super::standby::fetch_contents;
 

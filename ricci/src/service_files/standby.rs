@@ -12,15 +12,15 @@ use management::wire::service_files::{file_list, sync_command};
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::{Sentence, Text};
-use rgmanager::service_files::Result;
-use rgmanager::service_files::change::interrupted;
-use rgmanager::service_files::replica::{IncomingVersion, Replica};
-use rgmanager::service_files::rules::Conflict;
-use rgmanager::service_files::version::Version;
-use rgmanager::service_files::watch::{ScanResponse, ScanTrigger};
+use node::service_files::Result;
+use node::service_files::change::interrupted;
+use node::service_files::messages::{ScanResponse, ScanTrigger};
+use node::service_files::version::Version;
 
 use super::conflicts::{of_conflict, of_held};
 use super::context::{Context, ScanHistory, lock};
+use super::local::replica::{IncomingVersion, Replica};
+use super::local::rules::Conflict;
 use super::peer::{Offer, Question};
 use super::served;
 

@@ -15,12 +15,13 @@ use model::conf::services::service_files::FileSet;
 use model::ids::{NodeName, ServiceName};
 use model::sentence;
 use model::sentence::Sentence;
-use rgmanager::service_files::rules::DifferenceKind;
-use rgmanager::service_files::version::changed;
-use rgmanager::service_files::{Result, proposal};
+use node::service_files::Result;
+use node::service_files::version::changed;
 
 use super::comparison::{self, those};
 use super::context::{Context, STATUS_LIFE, ScanHistory, lock};
+use super::local::proposal;
+use super::local::rules::DifferenceKind;
 use super::peer::{Offer, Question};
 use super::standby;
 use crate::app::App;

@@ -21,9 +21,12 @@ use management::wire::api::{CheckConf, StorageStepResult};
 use model::adoption::{Adoption, AdoptionForecast};
 use model::conf::types::Conf;
 use model::control_socket::{Reply, SocketRequest};
+use model::ids::Time;
+use model::sentence::Text;
+use node::corosync::identity;
 use node::fencing::sbd;
+use node::take_over::TakeOverMarker;
 use rgmanager::resources::without_cluster;
-use rgmanager::take_over::{TakeOverMarker, corosync_obstacle};
 use serde::Serialize;
 
 use self::record::TakeOverStore;
@@ -165,6 +168,16 @@ async fn perform(app: &App, step: TakeOverStep) -> Result<&'static str, ApiError
             "keepalived is stopped and disabled"
         }
     })
+}
+
+/// Why the running corosync cannot be used with this configuration; `None` if it can.
+async fn corosync_obstacle(node: &str, conf: &Conf, corosync_conf: &Path) -> Option<Text> {
+    let (local, running) = match identity::ask().await {
+        Ok(answer) => answer,
+        Err(error) => return Some(model::chain(&error).into()),
+    };
+    let difference = identity::difference(conf, &running, local)?;
+    Some(difference.alarm(node, (conf, &running), corosync_conf, Time(0)).cause.into())
 }
 
 fn write_json(path: &Path, content: &impl Serialize) -> Result<(), ApiError> {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use machine::atomic_files::{self, FileError};
 use model::attributes::Attributes;
-use rgmanager::conf::store;
+use node::conf::store;
 
 use crate::app::App;
 use crate::http::problem::ApiError;

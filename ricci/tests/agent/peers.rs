@@ -169,7 +169,7 @@ async fn member_of_an_earlier_release_gets_files_at_its_own_and_at_floating_addr
 
 /// Asks a ricci as its own rgmanager does.
 async fn confirms_clean_leave(asking: &Node, id: u32) -> bool {
-    let socket = rgmanager::ricci_sockets::for_clean_leaves(&asking.path("rgmanager.sk"));
+    let socket = node::ricci_sockets::for_clean_leaves(&asking.path("rgmanager.sk"));
     let connect = async {
         loop {
             match tokio::net::UnixStream::connect(&socket).await {

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
 use model::conf::types::FenceInstance;
-use rgmanager::fencing::fence_agents::{FenceAction, FenceAgents, succeeded};
+use node::fencing::fence_agents::{FenceAction, FenceAgents, succeeded};
 use tokio_util::sync::CancellationToken;
 
 struct Stage {
@@ -219,7 +219,10 @@ fn watchdog_that_is_busy_or_lacks_its_driver_is_named() {
         std::fs::create_dir_all(root.join(path).parent().unwrap()).unwrap();
         std::fs::write(root.join(path), text).unwrap();
     };
-    let problem = || rgmanager::watchdog_problem(&root, "n1").map(|[cause, remedy]| format!("{cause}. {remedy}"));
+    let problem = || {
+        node::fencing::watchdog_devices::watchdog_problem(&root, "n1")
+            .map(|[cause, remedy]| format!("{cause}. {remedy}"))
+    };
     put("proc/cpuinfo", "flags : fpu hypervisor");
     put("proc/sys/kernel/osrelease", "6.1\n");
     put("sys/bus/pci/devices/0000:00:04.0/modalias", "pci:v00008086d000025ABsv00001AF4sd00001100bc08sc80i00\n");

@@ -5,7 +5,7 @@
 use std::io::Read;
 use std::process::{Command, Stdio};
 
-use rgmanager::conf::store::{Files, Paths};
+use node::conf::store::{Files, Paths};
 
 const CHILD: &str = "RGMANAGER_TEST_WRITER";
 

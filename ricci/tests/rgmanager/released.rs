@@ -16,12 +16,12 @@ use model::rhel6_text::ServiceState;
 use model::status::ClusterStatus;
 use model::status::risks::AcceptedRisk;
 use node::applications::compose;
+use node::conf::store::{Files, Paths};
 use node::databases;
-use rgmanager::conf::store::{Files, Paths};
-use rgmanager::resources::started_services::StartRecords;
-use rgmanager::service_files::replica::Replica;
-use rgmanager::service_files::store::Store;
-use rgmanager::service_files::version::Content;
+use node::service_files::store::Store;
+use node::service_files::version::Content;
+use node::started_services::StartRecords;
+use ricci::service_files::local::replica::Replica;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -5,8 +5,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use model::conf::{Finding, Severity};
+use node::conf::validation::validate;
 use node::secrets::Secrets;
-use rgmanager::conf::validation::validate;
 
 use crate::never::BlockingPipe;
 

@@ -158,7 +158,7 @@ pub const PARSERS: [Parser; 21] = [
         check: answers::check,
         samples: answers::samples,
         large: answers::large,
-        sources: &["ricci/rgmanager/src/client_checks/protocols"],
+        sources: &["ricci/node/src/client_checks"],
     },
     Parser {
         name: "logs",

@@ -85,6 +85,7 @@ pub(crate) fn outputs() -> Vec<String> {
 pub(crate) fn check_output(text: &str) {
     ricci::read_log(text);
     rgmanager::read_output(text);
+    ricci::service_files::local::read_output(text);
 }
 
 pub(crate) fn large_output(parts: usize) -> String {

@@ -7,12 +7,11 @@ use model::control_socket::{Reply, SocketRequest};
 use model::detection::delays::BUCKETS;
 use model::detection::pauses::{Detection, Pauses};
 use model::ids::NodeName;
+use node::conf::store::{self, Paths};
 
 use super::LIMIT;
 use crate::cluster::client::ask_once;
 use crate::terminal::console::{complain, print};
-use rgmanager::conf::store::Paths;
-use rgmanager::membership::pauses;
 
 const EXIT_UNKNOWN: u8 = 255;
 
@@ -55,7 +54,7 @@ fn read() -> Result<Detection, String> {
     };
     let conf = load_view(&text).ok_or("cluster.conf is invalid")?;
     let node = conf.nodes.iter().find(|node| node.id == local).ok_or("this node is not in cluster.conf")?;
-    let record = pauses::read(&Paths::default().pauses);
+    let record = store::read_pauses(&Paths::default().pauses);
     Ok(of_one_record(&conf, &node.name, record.as_ref()))
 }
 

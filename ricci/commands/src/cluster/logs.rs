@@ -8,8 +8,8 @@ use std::time::Duration;
 use machine::systemd;
 use management::formats::masking::Mask;
 use management::wire::logs::{JournalRecord, LogQuery, NodeLog, Selection};
+use node::output::server_passwords;
 use node::secrets::Secrets;
-use rgmanager::resources::output::server_passwords;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::Child;
 

@@ -15,6 +15,7 @@ mod event;
 #[expect(unsafe_code, reason = "the corosync libraries are C; this is the only room that talks to them")]
 mod ffi;
 pub mod forced_gather;
+pub mod identity;
 pub mod query;
 mod rotation;
 mod running;

@@ -1,10 +1,16 @@
-//! What this node needs for fencing: addresses and passwords of devices, watchdogs, SBD, and whether other machines are
-//! up.
+//! What this node needs for fencing: fence agents with the addresses and passwords of their devices, hypervisors,
+//! watchdogs, SBD, and whether other machines are up.
 
 pub mod device_addresses;
+pub mod fence_agents;
+pub mod hypervisor;
 pub mod ipmi_password;
 pub mod machines;
+pub mod own_bmc;
+mod refused_logins;
 pub mod sbd;
 pub mod silent_devices;
 #[expect(unsafe_code, reason = "the ioctls of watchdogs have no safe wrapper")]
 pub mod watchdog;
+pub mod watchdog_devices;
+pub mod watchdog_drivers;

@@ -11,14 +11,13 @@ use model::conf::types::Conf;
 use model::ids::{NodeId, Time};
 use model::sentence;
 use model::status::{Alarm, AlarmKind};
-use node::corosync::RuntimeConf;
+use node::conf::store::Paths;
+use node::corosync::{RuntimeConf, identity};
 use node::fencing::sbd;
 use node::other_managers::{self, Manager};
 use tokio::sync::watch;
 
 use super::{AlarmReport, AlarmSource, Context};
-use crate::conf::store::Paths;
-use crate::membership::identity;
 
 const EVERY: Duration = Duration::from_secs(3);
 /// A difference counts after this many checks in a row. corosync loads a new configuration within 7 s

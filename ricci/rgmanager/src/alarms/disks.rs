@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use model::sentence;
 use model::status::{Alarm, AlarmKind};
+use node::conf::store::Paths;
 use rustix::fs::{Access, Mode, OFlags, access, open};
 use rustix::io::Errno;
 
 use super::{AlarmReport, AlarmSource, Context};
-use crate::conf::store::Paths;
 
 const EVERY: Duration = Duration::from_secs(2);
 /// A test does not wait for the disk, unless the file system itself is blocked.

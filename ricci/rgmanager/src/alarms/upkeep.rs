@@ -13,11 +13,11 @@ use model::ids::{NodeName, ServiceName, Time};
 use model::rhel6_text::{ServiceState, shell_word};
 use model::sentence;
 use model::status::{Alarm, AlarmKind};
+use node::client_checks::tls::served_certificate;
 use time::OffsetDateTime;
 use tokio::sync::{mpsc, watch};
 
 use super::{AlarmReport, AlarmSource};
-use crate::client_checks::tls::served_certificate;
 use crate::control::status_stream::Feed;
 
 /// For a service that names a timer, or has an alarm.

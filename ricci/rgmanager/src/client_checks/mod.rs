@@ -1,13 +1,12 @@
 //! Client checks: requests to each service as a client would send them, from its owner and from one other member.
 //!
 //! The driver shows each new status to [`ClientChecks`], which assigns checks to this node, adds the results, and
-//! returns the events for services that must be recovered. `prober` sends the requests of one check with `protocols`,
+//! returns the events for services that must be recovered. `prober` sends the requests of one check,
 //! `tracker` keeps its results, `exchange` carries them between members, and `verdict` combines them. Only a recovery
 //! passes through the engine.
 
 mod exchange;
 mod prober;
-mod protocols;
 mod tracker;
 mod verdict;
 
@@ -34,8 +33,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 pub(super) use self::exchange::Update;
-pub use self::protocols::passes_client_check;
-pub(super) use self::protocols::{MysqlSession, http, read_answer, tls};
 use self::tracker::{CheckAssignment, CheckReport, Phase, Role};
 use self::verdict::{NodeReport, Situation};
 use machine::clock::Clock;

@@ -9,12 +9,12 @@ use model::conf::secrets::sealed::referred;
 use model::conf::services::client_checks::CheckKind;
 use model::ids::Time;
 use model::sentence;
+use node::client_checks::{FaultKind, Request, RequestFault, SaltedPassword};
 use node::secrets::Secrets;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::sleep_until;
 
 use super::Key;
-use super::protocols::{FaultKind, Request, RequestFault, SaltedPassword};
 use super::tracker::{CheckAssignment, CheckReport, Phase, QUICK_MS, Role, Sample, Tracker};
 
 /// Requests of a node that can wait for an answer at the same time.

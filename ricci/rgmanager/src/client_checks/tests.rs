@@ -1,13 +1,12 @@
 //! The rules of client checks, with two nodes and a stepped time.
 
+use ClientCheckState::{ErrorAnswer, LoopbackOnly, NoAnswer, OwnerOnly, Passed, Waiting};
 use model::sentence;
 use model::status::{Gap, Reaction};
+use node::client_checks::{FaultKind, RequestFault};
 
-use super::protocols::{FaultKind, RequestFault};
 use super::tracker::{Sample, Tracker};
 use super::*;
-
-use ClientCheckState::{ErrorAnswer, LoopbackOnly, NoAnswer, OwnerOnly, Passed, Waiting};
 
 /// How the server treats a node: `None` is a good answer.
 type Answer = Option<FaultKind>;

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use model::conf::services::client_checks::{CheckKind, ClientCheck};
 use model::ids::{NodeName, Time};
 use model::status::Gap;
+use node::client_checks::{FaultKind, RequestFault};
 use serde::{Deserialize, Serialize};
-
-use super::protocols::{FaultKind, RequestFault};
 
 /// Pause between requests while the exact time of a change matters.
 pub(super) const QUICK_MS: u64 = 100;

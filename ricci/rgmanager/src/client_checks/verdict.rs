@@ -5,8 +5,8 @@ use model::conf::services::client_checks::ClientCheck;
 use model::ids::{NodeName, Time};
 use model::sentence;
 use model::status::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
+use node::client_checks::{FaultKind, RequestFault};
 
-use super::protocols::{FaultKind, RequestFault};
 use super::tracker::{CheckReport, Role, counts};
 
 /// A report and its node.

@@ -1,7 +1,4 @@
-//! cluster.conf on this node: validating a new version, storing it with the administrators' intents, and reloading
-//! corosync.
+//! Writes new versions of cluster.conf and the administrators' intents beside the main loop, and reloads corosync.
 
 pub(crate) mod corosync_reload;
-pub mod store;
-pub mod validation;
 pub(crate) mod writer;

@@ -9,14 +9,13 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use engine::ConfText;
+use model::conf::document::encoding;
 use model::conf::types::Conf;
 use model::ids::{ConfDigest, ConfVersion};
-use tokio::sync::mpsc;
-
-use super::store::Files;
-use model::conf::document::encoding;
+use node::conf::store::Files;
 use node::corosync::conf::{self, Purpose};
 use node::fencing::device_addresses::FenceAddresses;
+use tokio::sync::mpsc;
 
 /// Maximum queued jobs. The engine sends one per new configuration.
 const JOBS_MAX: usize = 64;
@@ -175,7 +174,7 @@ fn save(files: &Files, intents: &Mutex<Option<Vec<u8>>>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::conf::store::{Paths, digest};
+    use node::conf::store::{Paths, digest};
 
     #[test]
     fn queued_jobs_are_written_before_the_thread_exits() {

@@ -13,11 +13,11 @@ use model::conf::types::Conf;
 use model::ids::{NodeId, Time};
 use model::status::Alarm;
 use node::corosync::conf::{self, Purpose, hostname};
+use node::corosync::identity::{self, DEADLINE, ask};
 use node::corosync::{RuntimeConf, Value, query};
 use node::other_managers;
 
 use crate::alarms;
-use crate::membership::identity::{self, DEADLINE, ask};
 use crate::options::{Options, StartError};
 
 /// Delay between queries while corosync is not running yet.

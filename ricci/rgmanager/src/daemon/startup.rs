@@ -13,19 +13,20 @@ use tokio_util::sync::CancellationToken;
 use super::admission;
 pub use super::driver::DaemonExit;
 use super::driver::{BootData, Driver, log_devices};
-use crate::conf::store::Files;
 use crate::control::socket;
-use crate::fencing::fence_agents::{self, FenceAction, FenceAgents};
 use crate::fencing::watchdog::Watchdog;
 pub use crate::options::{Options, StartError};
-use crate::resources::started_services::StartRecords;
 use crate::resources::units::drop_ins;
 use crate::resources::{agents, orphaned_agents};
-use crate::take_over::{self, TakeOverMarker};
+use crate::take_over;
 use machine::clock::Clock;
+use node::conf::store::Files;
 use node::corosync::conf::hostname;
 use node::fencing::device_addresses::FenceAddresses;
+use node::fencing::fence_agents::{self, FenceAction, FenceAgents};
 use node::start_refusal;
+use node::started_services::StartRecords;
+use node::take_over::TakeOverMarker;
 
 /// Runs the daemon until it exits.
 pub async fn run(options: Options) -> Result<DaemonExit, StartError> {
@@ -58,7 +59,7 @@ async fn serve(options: Options) -> Result<DaemonExit, StartError> {
     let intents = intents_on_disk(&files)?;
     let listener =
         socket::bind(&options.socket).map_err(|source| StartError::Socket { path: options.socket.clone(), source })?;
-    if TakeOverMarker::Release.is_set(&options) {
+    if take_over::is_set(TakeOverMarker::Release, &options) {
         take_over::release(&options);
         drop_ins::remove_guards(&options.places).await;
         drop(machine::atomic_files::remove(&options.socket));
@@ -96,7 +97,7 @@ async fn serve(options: Options) -> Result<DaemonExit, StartError> {
         FenceAddresses::in_folder(options.paths.corosync_dir()).remember(model);
     }
     watchdog.feed_during(Box::pin(unfence(node, model.as_ref(), &options.fence_agents))).await?;
-    TakeOverMarker::AwaitAllNodes.clear(&options);
+    take_over::clear(TakeOverMarker::AwaitAllNodes, &options);
     let incarnation = Incarnation(uuid::Uuid::new_v4().as_u64_pair().0);
     Box::pin(driver.drive(
         reports,

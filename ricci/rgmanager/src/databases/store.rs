@@ -12,12 +12,12 @@ use engine::database::{Job, SavedRoster};
 use machine::atomic_files::{self, off_loop};
 use model::conf::services::databases::Database;
 use model::ids::{NodeId, NodeName};
+use node::conf::store;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use super::folder::text;
-use crate::conf::store;
 
 const ROSTER: &str = "roster";
 const DEFINITION: &str = "definition";

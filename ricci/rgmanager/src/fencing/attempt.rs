@@ -8,10 +8,10 @@ use engine::{DoubtCause, MethodFinding};
 use model::conf::types::{FenceInstance, FenceMethod};
 use model::ids::{BootId, NodeId, NodeName};
 use model::status::FenceDeviceRun;
+use node::fencing::fence_agents::{self, FenceAction, FenceAgents};
 use tokio_util::sync::CancellationToken;
 
 use crate::fencing::attempt_note::FenceNote;
-use crate::fencing::fence_agents::{self, FenceAction, FenceAgents};
 use crate::fencing::power_on::Steps;
 use crate::fencing::presence::{AFTER_COMMAND, AFTER_OFF, RingPresence};
 

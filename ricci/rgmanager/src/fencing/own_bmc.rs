@@ -1,65 +1,25 @@
-//! Compares the addresses of fence devices with the management board (BMC) of this machine, which ipmitool reads
-//! without the network.
+//! Compares the addresses of fence devices with the management board (BMC) of this machine.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, ToSocketAddrs as _};
-use std::ops::RangeInclusive;
 use std::path::Path;
-use std::time::Duration;
 
 use engine::{DoubtCause, MethodFinding};
 use machine::atomic_files::off_loop;
-use machine::process::capture;
 use model::agents::fence_targets::{FenceTarget, fence_target};
 use model::conf::types::{Conf, FenceInstance, FenceMethod};
 use model::ids::NodeId;
-
-/// The names under which ipmitool looks for the kernel's driver.
-const DEVICES: [&str; 3] = ["dev/ipmi0", "dev/ipmi/0", "dev/ipmidev/0"];
-/// Any of these channels can be a network interface (IPMI 2.0, table 6-1).
-const CHANNELS: RangeInclusive<u8> = 1..=11;
-const WAIT: Duration = Duration::from_secs(20);
+use node::fencing::own_bmc;
 
 /// One finding for each fence method with a management board. Empty if this machine cannot read its own.
 pub(crate) async fn check(root: &Path, conf: &Conf, me: NodeId) -> Vec<MethodFinding> {
     let mut methods = conf.nodes.iter().flat_map(|node| &node.methods);
-    if !methods.any(|method| boards(method).next().is_some()) || !is_readable(root) {
+    if !methods.any(|method| boards(method).next().is_some()) {
         return Vec::new();
     }
-    let mut own = BTreeSet::new();
-    for channel in CHANNELS {
-        // A part of the addresses would look like a difference.
-        let Some(printed) = print(channel).await else { return Vec::new() };
-        own.extend(read_address(&printed));
-    }
+    let Some(own) = own_bmc::addresses(root).await else { return Vec::new() };
     let conf = conf.clone();
     off_loop(move || compare(&conf, me, &own, resolve)).await
-}
-
-/// The address of the first channel that has one.
-pub async fn address(root: &Path) -> Option<Ipv4Addr> {
-    for channel in CHANNELS.filter(|_| is_readable(root)) {
-        if let Some(address) = read_address(&print(channel).await?) {
-            return Some(address);
-        }
-    }
-    None
-}
-
-fn is_readable(root: &Path) -> bool {
-    DEVICES.iter().any(|path| root.join(path).exists())
-}
-
-async fn print(channel: u8) -> Option<String> {
-    let arguments = &["lan", "print", &channel.to_string()];
-    Some(capture("ipmitool", arguments, WAIT).await.ok()?.stdout)
-}
-
-/// From the output of `ipmitool lan print`.
-pub(crate) fn read_address(text: &str) -> Option<Ipv4Addr> {
-    let (_, value) =
-        text.lines().filter_map(|line| line.split_once(':')).find(|(name, _)| name.trim() == "IP Address")?;
-    value.trim().parse().ok().filter(|address: &Ipv4Addr| !address.is_unspecified())
 }
 
 /// The addresses of the boards. Another port, a plug or a bridged target means that several machines share an address.
@@ -99,14 +59,6 @@ fn compare(conf: &Conf, me: NodeId, own: &BTreeSet<Ipv4Addr>, resolve: fn(&str) 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn address_is_read_from_a_channel_that_has_one() {
-        let print =
-            |address| format!("IP Address Source       : Static Address\nIP Address              : {address}\n");
-        assert_eq!(read_address(&print("192.0.2.7")), Some(Ipv4Addr::new(192, 0, 2, 7)));
-        assert_eq!([&print("0.0.0.0"), "Invalid channel: 2"].map(read_address), [None, None]);
-    }
 
     #[test]
     fn swapped_addresses_are_found_and_shared_ones_are_not_judged() {

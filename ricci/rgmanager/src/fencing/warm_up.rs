@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use model::conf::types::{Conf, FenceInstance, Node};
 use model::ids::NodeId;
+use node::corosync::query;
+use node::fencing::fence_agents::{FenceAction, FenceAgents};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::fence_agents::{FenceAction, FenceAgents};
 use crate::fast_detection::Power;
-use node::corosync::query;
 
 const LINKS_TIMEOUT: Duration = Duration::from_millis(200);
 /// The exit code of a fence agent's `status` for a node that is off.

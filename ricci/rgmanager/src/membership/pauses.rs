@@ -12,9 +12,8 @@ use machine::systemd;
 use model::conf::cluster::watchdog::CorosyncTimes;
 use model::detection::delays::Delays;
 use model::detection::pauses::Pauses;
+use node::conf::store::{read_pauses, write_atomic};
 use node::corosync::{CallError, LastToken, TokenSample, TokenWatch};
-
-use crate::conf::store::write_atomic;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const LOOKS_A_MINUTE: u32 = 600;
@@ -48,13 +47,8 @@ pub(crate) fn record(
     }
 }
 
-/// Only this daemon writes the file. If it is unreadable, recording starts from scratch.
-pub fn read(path: &std::path::Path) -> Option<Pauses> {
-    serde_json::from_slice(&std::fs::read(path).ok()?).ok()
-}
-
 fn run(mut recorder: Recorder, report: &dyn Fn(TokenReport)) {
-    recorder.pauses = read(&recorder.path).unwrap_or_default();
+    recorder.pauses = read_pauses(&recorder.path).unwrap_or_default();
     recorder.pauses.virtual_machine = systemd::is_virtual_machine();
     loop {
         let Ok(mut watch) = TokenWatch::open() else {
@@ -171,7 +165,7 @@ mod tests {
         for _ in 0..LOOKS_A_MINUTE {
             recorder.take(seen(0, 2), 3);
         }
-        let stored = read(&recorder.path).unwrap();
+        let stored = read_pauses(&recorder.path).unwrap();
         assert_eq!((stored.days[0].minutes, stored.days[0].longest_ms), (1, 140));
         assert_eq!(stored.delays[0].1.token.0[1..], [0, 0, 1, 0, 0]);
     }

@@ -1,7 +1,6 @@
-//! Evidence for "Is it ready?": trials of starts, hazards of the next boot, and how the last real runs ended.
+//! Evidence for "Is it ready?": trials of starts, and how the last real runs ended.
 
 pub(crate) mod evidence;
 pub(crate) mod failed_runs;
-pub mod hazards;
 pub(crate) mod last_served;
 pub(crate) mod trials;

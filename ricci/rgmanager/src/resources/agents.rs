@@ -21,6 +21,8 @@ use model::conf::secrets::sealed::referred;
 use model::ids::{ResourceName, ServiceName};
 use node::agents::guests::choose_definition;
 use node::agents::parameters;
+use node::output::masking::{mask, mask_log};
+use node::output::server_passwords::Settings;
 use node::secrets::SecretError;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
@@ -28,10 +30,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::address::{self, disconnect, probe};
 use super::output::known_passwords::KnownPasswords;
-use super::output::masking::{mask, mask_log};
 use super::output::ports;
 use super::output::quoted_settings::withhold_quotes;
-use super::output::server_passwords::Settings;
 use super::paths::{AGENT_STATE, SystemPaths};
 use super::run::{
     NOT_MOVED, OCF_DEGRADED, OCF_DEGRADED_PROMOTED, OCF_ERR_ARGS, OCF_ERR_GENERIC, OCF_ERR_INSTALLED, OCF_ERR_PERM,
@@ -103,9 +103,8 @@ impl Runs {
     /// Starts a run and returns immediately. Exactly one `RunResult` with its ID follows.
     pub fn start(&self, spec: RunSpec) {
         let runs = self.clone();
-        self.start_with((spec.id, spec.is_probe()), Settings::of_run(&spec), |abort| async move {
-            runs.call(spec, abort).await
-        });
+        let settings = spec.settings();
+        self.start_with((spec.id, spec.is_probe()), settings, |abort| async move { runs.call(spec, abort).await });
     }
 
     /// Like `start`, for work that consists of several calls.

@@ -3,7 +3,6 @@
 
 pub mod address;
 pub mod agents;
-pub(crate) mod crm_tools;
 mod file_system_check;
 pub mod kernel_events;
 mod migration;
@@ -14,7 +13,6 @@ pub mod paths;
 pub(crate) mod plan;
 pub(crate) mod replicas;
 pub mod run;
-pub mod started_services;
 pub(crate) mod timeouts;
 pub mod units;
 pub mod without_cluster;

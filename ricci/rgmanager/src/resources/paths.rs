@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use machine::systemd::{self, systemctl};
 use node::secrets::Secrets;
+use node::started_services;
 
 use super::units::permits;
 use crate::resources::orphaned_agents;
@@ -54,7 +55,7 @@ impl Default for SystemPaths {
             servers: "/run/cluster/servers".into(),
             groupings: "/run/cluster/groupings".into(),
             records: orphaned_agents::RECORDS.into(),
-            started: "/run/cluster/started".into(),
+            started: started_services::FOLDER.into(),
             secrets: Secrets::default(),
             ping: None,
             sets_addresses: false,

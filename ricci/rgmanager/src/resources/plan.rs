@@ -7,10 +7,11 @@ use engine::{Operation, Run, RunId};
 use model::agents::footprint::{FootprintItem, things};
 use model::agents::mapping::{self, DEFAULT_TIMES, MappingError};
 use model::conf::types::Resource;
+use node::agents::crm_tools;
 
+use super::file_system_check;
 use super::run::{RunResult, RunSpec, Runner};
 use super::timeouts::Times;
-use super::{crm_tools, file_system_check};
 
 /// OCF exit code: invalid configuration.
 const OCF_ERR_CONFIGURED: i32 = 6;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use engine::{Operation, RunId};
 use model::ids::{ResourceName, ServiceName};
+use node::output::server_passwords::Settings;
 
 /// The prefix with which OCF agents state why they failed.
 pub(super) const EXIT_REASON: &str = "ocf-exit-reason:";
@@ -94,6 +95,17 @@ impl RunSpec {
 
     pub(crate) fn action(&self) -> &'static str {
         self.action.unwrap_or(self.operation.name())
+    }
+
+    /// Where the server of this run has its settings.
+    pub(crate) fn settings(&self) -> Settings {
+        match &self.runner {
+            Runner::Systemd { unit } if unit.contains('.') => Settings::of_units(vec![unit.clone()]),
+            Runner::Systemd { unit } => Settings::of_units(vec![format!("{unit}.service")]),
+            Runner::Script { path } => Settings::of_script(path.to_string_lossy().into_owned()),
+            Runner::Ocf { kind, .. } => Settings::of_agent(kind.clone(), self.parameters.values().cloned().collect()),
+            Runner::Grouping => Settings::default(),
+        }
     }
 
     /// The result of a run for which no process is started.

@@ -22,7 +22,7 @@ use super::plan;
 use super::replicas::{Replicas, View};
 use super::run::{RunResult, RunSpec};
 use super::timeouts::Times;
-use super::units::permits;
+use super::units::{drop_ins, permits};
 
 /// The operation to run on each resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -180,4 +180,9 @@ fn step(resource: &Resource, operation: Operation, finished: Option<RunResult>) 
         output: output.clone(),
     });
     Step { failure, output }
+}
+
+/// Lets the units of servers start without a permit, on a node that leaves its cluster.
+pub async fn remove_guards() {
+    drop_ins::remove_guards(&SystemPaths::default()).await;
 }

@@ -16,15 +16,14 @@ use model::sentence;
 use model::sentence::Sentence;
 use model::status::{Alarm, AlarmKind};
 use node::corosync::conf;
-use serde::{Deserialize, Serialize};
+use node::ricci_sockets;
+use node::service_files::messages::{ScanRequest, ScanResponse, ScanTrigger, socket_beside};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, mpsc};
 use tokio::task::JoinSet;
 
-use super::store::StartMark;
 use crate::alarms::{AlarmReport, AlarmSource};
 use crate::resources::kernel_events::FailedJob;
-use crate::ricci_sockets;
 
 const TICK: Duration = Duration::from_secs(2);
 /// For declared files, and while something is wrong.
@@ -46,58 +45,6 @@ const FALLBACK_LIMIT: Duration = Duration::from_secs(30);
 const LOOKS_MAX: usize = 4;
 /// Other alarms of the node must find room.
 const ALARMS_MAX: usize = 30;
-
-/// Where ricci listens, for root only.
-pub fn socket_beside(control: &Path) -> PathBuf {
-    control.with_extension("files")
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ScanTrigger {
-    Routine,
-    /// Somebody waits for the result, or a reload has failed.
-    Asked,
-    /// The service was healthy on its owner, and is about to stop as planned.
-    Move,
-    /// A server has failed at this start, or right after it. `had_served`: it has passed its client checks.
-    FailedStart {
-        mark: StartMark,
-        had_served: bool,
-    },
-    /// The next start after that waits for the answer.
-    Retry {
-        mark: StartMark,
-    },
-}
-
-/// The request to ricci.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct ScanRequest {
-    pub service: ServiceName,
-    pub occasion: ScanTrigger,
-}
-
-/// Its answer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ScanResponse {
-    Fine,
-    /// The same after a comparison with the owner. Each text says what was skipped, and why.
-    Compared {
-        skipped: Vec<Sentence>,
-    },
-    /// The service is changing. The last problem stays.
-    Later,
-    /// The same for its files, which are copied as soon as they rest.
-    Editing,
-    Problem {
-        cause: Sentence,
-        remedy: Sentence,
-    },
-    /// With the reason.
-    Unchecked(Sentence),
-}
 
 struct WatchedService {
     is_declared: bool,

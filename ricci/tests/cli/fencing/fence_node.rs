@@ -4,13 +4,14 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::fake::{FakeResponse, FakeRgmanager, run};
 use commands::fencing::fence_node::{Job, Report, run_agents};
 use model::conf::types::Conf;
 use model::control_socket::{FenceOperation, Reply, SocketRequest};
 use model::ids::{ConfDigest, ConfVersion, NodeName, Time};
 use model::status::{FenceAttempt, FenceDeviceRun};
-use rgmanager::fencing::fence_agents::FenceAgents;
+use node::fencing::fence_agents::FenceAgents;
+
+use crate::fake::{FakeResponse, FakeRgmanager, run};
 
 const CONF: &str = r#"<cluster name="prod" config_version="42">
   <clusternodes>

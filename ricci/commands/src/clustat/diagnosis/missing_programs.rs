@@ -9,7 +9,7 @@ use model::agents::mapping::{self, Runner};
 use model::conf::services::start_order;
 use model::conf::types::{Conf, Node};
 use model::ids::ServiceName;
-use rgmanager::fencing::fence_agents::FenceAgents;
+use node::fencing::fence_agents::FenceAgents;
 
 use super::within;
 

@@ -21,7 +21,7 @@ use model::placement::why::Explanation;
 use model::rhel6_text::ServiceState;
 use model::status::ClusterStatus;
 use node::fencing::silent_devices;
-use rgmanager::readiness::hazards;
+use node::hazards;
 
 pub use self::files::{corosync_nodes, key_state};
 use crate::cluster::client::{AskError, Client, socket_path};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use machine::process::stdout_or_empty;
 use machine::systemd::systemctl;
 use management::health::diagnosis::facts::{Firewall, OtherManager, Unit, Units, UnwritableFolder};
-use rgmanager::readiness::hazards::LIMIT;
+use node::hazards::LIMIT;
 use rustix::fs::{FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
 use serde_json::Value;

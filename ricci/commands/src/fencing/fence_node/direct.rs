@@ -6,6 +6,9 @@ use model::conf::types::{FenceInstance, Node};
 use model::control_socket::{FenceOperation, Reply, SocketRequest, VERIFY_LIMIT};
 use model::ids::NodeName;
 use model::status::{FenceAttempt, FenceDeviceRun};
+use node::conf::store::Paths;
+use node::fencing::fence_agents::{FenceAction, FenceAgents, succeeded};
+use node::secrets::Secrets;
 use tokio_util::sync::CancellationToken;
 
 use super::Job;
@@ -15,9 +18,6 @@ use crate::cluster::conf_file::default_path;
 use crate::cluster::members::{self, Members};
 use crate::cluster::rgmanager_status;
 use crate::terminal::clock;
-use node::secrets::Secrets;
-use rgmanager::conf::store::Paths;
-use rgmanager::fencing::fence_agents::{FenceAction, FenceAgents, succeeded};
 
 /// As [`run_agents`], with the agents of this host.
 pub(crate) fn run_here(job: &Job, node: &Node) -> Result<Vec<FenceAttempt>, String> {

@@ -5,15 +5,15 @@ use management::formats::quotes;
 use model::conf::services::replicated;
 use model::ids::ServiceName;
 use model::status::with_cause;
+use node::output::excerpt::telling;
+use node::started_services::StartRecords;
 
 use super::Driver;
 use super::drill::DRILL_RUN;
 use crate::resources::agents::Runs;
 use crate::resources::output::cause::{CAUSE_BYTES_MAX, cause};
-use crate::resources::output::excerpt::telling;
 use crate::resources::plan;
 use crate::resources::run::{self, OCF_SUCCESS, RunResult};
-use crate::resources::started_services::StartRecords;
 use crate::resources::timeouts::Times;
 use crate::without_fencing;
 

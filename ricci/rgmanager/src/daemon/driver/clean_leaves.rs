@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use engine::ExitReason;
 use model::ids::NodeId;
-use node::clean_leave;
+use node::{clean_leave, ricci_sockets};
 
 use super::{BackgroundResult, DaemonExit, Driver};
-use crate::ricci_sockets;
 
 /// The engine stops waiting earlier, but takes a late answer until fencing has begun.
 const QUERY_LIMIT: Duration = Duration::from_secs(15);

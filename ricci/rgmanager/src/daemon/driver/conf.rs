@@ -11,12 +11,13 @@ use model::conf::types::Conf;
 use model::conf::{Finding, Severity, agent_validation};
 use model::control_socket::PutConfResult;
 use model::ids::{ConfVersion, ServiceName};
+use node::conf::validation;
 use tokio::sync::oneshot;
 
 use super::connection::count_votes;
 use super::{BackgroundResult, Driver};
+use crate::conf::corosync_reload;
 use crate::conf::writer::DiskResult;
-use crate::conf::{corosync_reload, validation};
 use crate::control::waiting_clients::ActivatedConf;
 use crate::daemon::log;
 use crate::membership::qdevice;

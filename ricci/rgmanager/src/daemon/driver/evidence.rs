@@ -15,6 +15,7 @@ use model::sentence::Text;
 use model::status::task_marks::TaskMark;
 use model::status::{CheckCode, ClusterStatus, FenceEvidence, Hazard, Phase, Prober};
 use node::corosync::{Corosync, Event, Handle};
+use node::hazards;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -22,9 +23,9 @@ use tokio_util::sync::CancellationToken;
 use super::planned_moves::WaitingClient;
 use super::{BackgroundResult, Driver};
 use crate::readiness::evidence::{EvidenceLedger, TrialReport};
+use crate::readiness::failed_runs;
 use crate::readiness::last_served::{self, LastServedTimes};
 use crate::readiness::trials::{Trial, TrialCheck};
-use crate::readiness::{failed_runs, hazards};
 
 const GROUP: &str = "rgmanager-evidence";
 const LOOK_EVERY: Duration = Duration::from_secs(1);

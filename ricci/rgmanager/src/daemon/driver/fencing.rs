@@ -8,6 +8,7 @@ use model::conf::types::{FenceInstance, FenceMethod, Node};
 use model::control_socket::FenceOperation;
 use model::ids::{BootId, NodeId, NodeName};
 use model::status::{FenceAttempt, FenceDeviceRun};
+use node::fencing::fence_agents::{self, FenceAction, FenceAgents};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -15,7 +16,6 @@ use super::watchdog::WatchdogTest;
 use super::{BackgroundResult, Driver};
 use crate::fencing::attempt::{Attempt, AttemptOutcome};
 use crate::fencing::attempt_note::FenceNote;
-use crate::fencing::fence_agents::{self, FenceAction, FenceAgents};
 use crate::fencing::presence::Ring;
 use crate::fencing::warm_up::{self, LateToken, WarmUp};
 use crate::fencing::{hypervisor, power_on};

@@ -30,6 +30,7 @@ use model::conf::cluster;
 use model::conf::types::{FenceMethod, Service};
 use model::ids::{BootId, NodeId, ServiceName};
 use node::corosync::{self, Handle, SpawnError};
+use node::take_over::TakeOverMarker;
 use tokio::net::UnixListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{broadcast, mpsc, watch};
@@ -50,7 +51,6 @@ use self::watchdog::WatchdogReportState;
 use super::reboot;
 use crate::alarms::{self, Alarms, Evacuation};
 use crate::client_checks::{self, ClientChecks};
-use crate::conf::store::Files;
 use crate::conf::writer::{Disk, DiskResult};
 use crate::connectivity::{TargetReport, Targets};
 use crate::control::socket::Question;
@@ -67,10 +67,12 @@ use crate::resources::agents::Runs;
 use crate::resources::kernel_events::{self, KernelWatch, NodeChange, Notice, ResourceNotice};
 use crate::resources::replicas::{ReplicaRequest, Replicas};
 use crate::resources::run::RunResult;
-use crate::resources::started_services::StartRecords;
 use crate::resources::timeouts;
+use crate::take_over;
 use crate::without_fencing::AddressWorker;
 use machine::clock::Clock;
+use node::conf::store::Files;
+use node::started_services::StartRecords;
 
 /// Reports of agents, fencing and disk that wait for the loop. A full channel delays only the sender.
 const REPORTS_MAX: usize = 1024;
@@ -261,7 +263,7 @@ impl Driver {
         let clock = Clock::start();
         let engine = Engine::new(engine::law::check)
             .speaking(options.protocol)
-            .awaiting_all_nodes(crate::take_over::TakeOverMarker::AwaitAllNodes.is_set(&options));
+            .awaiting_all_nodes(take_over::is_set(TakeOverMarker::AwaitAllNodes, &options));
         let feed = Feed::new(uuid::Uuid::new_v4().to_string(), engine.status(clock.now()));
         let (run_ended, runs) = mpsc::channel(REPORTS_MAX);
         let (fence_ended, fences) = mpsc::channel(REPORTS_MAX);
@@ -385,7 +387,7 @@ impl Driver {
         self.events.extend(self.databases.load());
         self.happen(Event::Booted { node, incarnation, boot, conf, intents, started });
         self.inherit_lease();
-        for change in crate::take_over::take_attributes(&self.options) {
+        for change in take_over::take_attributes(&self.options) {
             self.set_attribute(change, tokio::sync::oneshot::channel().0);
         }
         if self.options.leaves {

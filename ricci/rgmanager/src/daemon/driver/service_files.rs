@@ -12,6 +12,8 @@ use model::ids::ServiceName;
 use model::rhel6_text::ServiceState;
 use model::sentence::{Sentence, Text};
 use model::status::{ClusterStatus, Reason};
+use node::service_files::messages::ScanTrigger;
+use node::service_files::store::Store;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -20,8 +22,7 @@ use super::{BackgroundResult, Driver};
 use crate::readiness::trials::{Role, ServiceNeeds, Trial, TrialOutcome};
 use crate::resources::run::{OCF_ERR_GENERIC, RunResult};
 use crate::service_files::failed_starts::ServerStarts;
-use crate::service_files::store::Store;
-use crate::service_files::watch::{FileWatch, ScanTrigger};
+use crate::service_files::watch::FileWatch;
 
 pub(super) struct ServiceFiles {
     pub(super) watch: FileWatch,

@@ -10,12 +10,14 @@ use model::conf::types::{FenceMethod, Node};
 use model::ids::{NodeId, NodeName, RequestId, Time};
 use model::rhel6_text::ResultCode;
 use model::status::{Answer, Command, FenceDeviceRun, Request, WatchdogStatus};
+use node::fencing::watchdog_devices::UnusableReason;
+use node::fencing::watchdog_drivers;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{BackgroundResult, Driver};
 use crate::alarms::{AlarmReport, AlarmSource};
 use crate::control::socket::Question;
-use crate::fencing::watchdog::{UnusableReason, WatchdogError, drivers};
+use crate::fencing::watchdog::WatchdogError;
 
 /// Pause before a watchdog that could not be armed is tried again.
 const RETRY: Duration = Duration::from_secs(10);
@@ -136,7 +138,7 @@ impl Driver {
 
 async fn retry(loads_drivers: bool, done: mpsc::Sender<BackgroundResult>) {
     if loads_drivers {
-        drivers::load().await;
+        watchdog_drivers::load().await;
     } else {
         tokio::time::sleep(RETRY).await;
     }

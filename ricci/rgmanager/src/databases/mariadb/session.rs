@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use model::ids::NodeName;
 use model::status::ServerVersion;
+use node::client_checks::MysqlSession;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 
 use super::accounts::{self, ADMINISTRATOR, REPLICATOR};
 use super::history::{FIRST_TERM, History};
-use crate::client_checks::MysqlSession;
 use crate::databases::DriverResult;
 use crate::databases::folder::text;
 use crate::databases::server::Context;

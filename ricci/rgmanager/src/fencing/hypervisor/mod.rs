@@ -1,7 +1,6 @@
-//! What a hypervisor reports about its guests: the power of a lost one, their hosts, and a list to choose from. Nothing
-//! here switches power; that is left to the fence agents.
+//! What a hypervisor reports about its guests: the power of a lost one, and their hosts. Nothing here switches
+//! power; that is left to the fence agents.
 
-mod inventory;
 mod power;
 
 use std::collections::BTreeMap;
@@ -9,15 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use management::setup::guests::Guest;
-use model::agents::fence_arguments::PROXMOX;
-use model::conf::cluster::watchdog::parse_switch;
 use model::conf::types::{Conf, FenceInstance};
 use model::ids::NodeId;
+use node::fencing::hypervisor::{guests, host_of, uses_tls};
 use tokio::sync::watch;
 
-pub use self::inventory::{guests, untrusted_certificate};
 pub(crate) use self::power::guest_power;
-use crate::fencing::fence_agents::FenceAgents;
+use node::fencing::fence_agents::FenceAgents;
 
 /// Guests migrate.
 const HOSTS_EVERY: Duration = Duration::from_secs(5 * 60);
@@ -25,31 +22,6 @@ const HOSTS_EVERY: Duration = Duration::from_secs(5 * 60);
 const AFTER_FAILURE: Duration = Duration::from_secs(3600);
 /// The API may start later than the guests.
 const AFTER_SILENCE: Duration = Duration::from_secs(30);
-/// In the message about a host that runs while its API is stopped.
-const REFUSAL: &str = "connection refused";
-
-fn is_on(device: &FenceInstance, switch: &str) -> bool {
-    device.argument(switch).and_then(parse_switch) == Some(true)
-}
-
-fn uses_tls(device: &FenceInstance) -> bool {
-    matches!(device.agent.as_str(), PROXMOX | "fence_redfish")
-        || ["ssl", "ssl_secure", "ssl_insecure"].iter().any(|switch| is_on(device, switch))
-}
-
-/// The host and the port to which the agent connects.
-fn endpoint(device: &FenceInstance) -> Option<(&str, u16)> {
-    let port = device.argument("ipport").and_then(|port| port.parse().ok()).unwrap_or(match device.agent.as_str() {
-        "fence_virt" | "fence_xvm" => return None,
-        PROXMOX => 8006,
-        "fence_virsh" | "fence_vbox" | "fence_vmware" => 22,
-        "fence_nutanix_ahv" => 9440,
-        _ if uses_tls(device) => 443,
-        _ => 80,
-    });
-    Some((device.argument("ip")?.trim_matches(['[', ']']), port))
-}
-
 async fn with_secrets(agents: &FenceAgents, device: &FenceInstance) -> FenceInstance {
     let arguments = agents.resolve(device.arguments.clone()).await.unwrap_or_default().arguments;
     FenceInstance { arguments, ..device.clone() }
@@ -58,10 +30,6 @@ async fn with_secrets(agents: &FenceAgents, device: &FenceInstance) -> FenceInst
 /// The guests on the hosts that respond; empty after a failure.
 async fn list(agents: &FenceAgents, device: &FenceInstance) -> Vec<Guest> {
     Box::pin(guests(&with_secrets(agents, device).await)).await.and_then(Result::ok).unwrap_or_default()
-}
-
-fn host_of(device: &FenceInstance, list: &[Guest]) -> Option<String> {
-    list.iter().find(|guest| Some(guest.plug.as_str()) == device.argument("plug"))?.host.clone()
 }
 
 /// Reports the last known host of each guest until the driver ends.

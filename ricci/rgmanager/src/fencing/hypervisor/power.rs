@@ -6,12 +6,13 @@ use std::time::Duration;
 use engine::GuestPower;
 use model::agents::fence_arguments::PROXMOX;
 use model::conf::types::FenceInstance;
+use node::fencing::fence_agents::{FenceAction, FenceAgents};
+use node::fencing::hypervisor::{REFUSAL, endpoint, may_have_live_host};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::{REFUSAL, inventory, with_secrets};
-use crate::fencing::fence_agents::{FenceAction, FenceAgents};
+use super::with_secrets;
 
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// How agents without an address report that nothing responds.
@@ -41,9 +42,9 @@ async fn query(agents: &FenceAgents, device: &FenceInstance) -> GuestPower {
         // otherwise a right is missing, or the guest is not where cluster.conf says. The dead host may be another one.
         Some(_) if device.agent == PROXMOX && output.contains("plug status") => {
             run(agents, device, FenceAction::List).await.1.contains("list option is not working")
-                && !Box::pin(inventory::may_have_live_host(&with_secrets(agents, device).await)).await
+                && !Box::pin(may_have_live_host(&with_secrets(agents, device).await)).await
         }
-        _ if super::endpoint(device).is_none() => {
+        _ if endpoint(device).is_none() => {
             !output.contains(REFUSAL) && SILENCE.iter().any(|words| output.contains(words))
         }
         _ => port(agents, device).await == Some(Port::Silent),
@@ -61,7 +62,7 @@ async fn run(agents: &FenceAgents, device: &FenceInstance, action: FenceAction) 
 /// `None` if the address of the device is unknown.
 pub(super) async fn port(agents: &FenceAgents, device: &FenceInstance) -> Option<Port> {
     let device = with_secrets(agents, device).await;
-    let addresses: Vec<_> = timeout(CONNECT_LIMIT, lookup_host(super::endpoint(&device)?)).await.ok()?.ok()?.collect();
+    let addresses: Vec<_> = timeout(CONNECT_LIMIT, lookup_host(endpoint(&device)?)).await.ok()?.ok()?.collect();
     let mut port = Port::Silent;
     for address in addresses {
         match timeout(CONNECT_LIMIT, TcpStream::connect(address)).await.map(|it| it.map_err(|error| error.kind())) {

@@ -7,8 +7,6 @@
 //! As a fence method it also has a lease, which the engine renews (decisions.md#watchdog-fencing). After the lease has
 //! ended, nothing here touches the device: opening it or setting its timeout would feed it, too.
 
-mod devices;
-pub(crate) mod drivers;
 mod record;
 #[cfg(test)]
 mod tests;
@@ -20,10 +18,7 @@ use std::time::{Duration, Instant};
 
 use engine::WatchdogDevice;
 use model::conf::cluster::watchdog::Settings;
-
-use self::devices::SysfsWatchdog;
-pub use self::devices::watchdog_problem;
-pub(crate) use self::devices::{UnusableReason, without_end};
+use node::fencing::watchdog_devices::{SysfsWatchdog, UnusableReason, without_end};
 
 /// How often the device is fed. The shortest timeout that drivers offer in practice is a few seconds.
 const FEED_INTERVAL: Duration = Duration::from_secs(1);

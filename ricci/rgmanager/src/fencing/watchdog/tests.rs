@@ -2,7 +2,8 @@
 
 use std::io::Read as _;
 
-use super::devices::read_without_end;
+use node::fencing::watchdog_devices::watchdog_problem;
+
 use super::*;
 
 fn written(path: &Path) -> String {
@@ -39,18 +40,6 @@ fn watchdog_is_disarmed_when_removed_from_configuration() {
     watchdog.follow(None, None, Instant::now()).unwrap();
     assert_eq!(written(&device), ".V");
     assert_eq!(watchdog.due(), None);
-}
-
-#[test]
-fn a_device_with_nowayout_is_known_before_it_is_armed() {
-    let folder = tempfile::tempdir().unwrap();
-    let show = |name: &str, value: &str| std::fs::write(folder.path().join(name), value).unwrap();
-    assert_eq!(read_without_end(folder.path()), None);
-    show("nowayout", "0\n");
-    show("timeout", "60\n");
-    assert_eq!(read_without_end(folder.path()), None);
-    show("nowayout", "1\n");
-    assert_eq!(read_without_end(folder.path()).as_deref(), Some("60 s"));
 }
 
 #[test]

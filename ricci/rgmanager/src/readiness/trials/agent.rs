@@ -9,12 +9,12 @@ use model::agents::footprint::{FootprintItem, parse_address, things};
 use model::conf::services::start_order::start_order;
 use model::sentence;
 use model::status::CheckCode;
+use node::output::masking::mask;
 
 use super::own_test::lacks_network;
 use super::read_only::{SkipReason, TestResult, WITHOUT_NETWORK, judge};
 use super::{LIMIT, Step, fails, run};
 use crate::resources::output::cause::cause;
-use crate::resources::output::masking::mask;
 use crate::resources::output::quoted_settings::withhold_quotes;
 use crate::resources::run::{OCF_ERR_UNIMPLEMENTED, OCF_SUCCESS, RunSpec, Runner};
 

@@ -44,13 +44,12 @@ use model::status::CheckCode;
 pub(crate) use self::outcome::{ServiceNeeds, TrialCheck, TrialOutcome};
 use self::read_only::SkipReason;
 use crate::resources::agents::Runs;
-use crate::resources::output::masking::mask_log;
-use crate::resources::output::server_passwords::Settings;
 use crate::resources::paths::SystemPaths;
 use crate::resources::plan::plan;
 use crate::resources::run::{RunSpec, Runner};
 use crate::resources::timeouts::Times;
 use machine::cgroup::Cgroups;
+use node::output::masking::mask_log;
 
 /// A trial that takes longer has no result.
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
@@ -226,7 +225,7 @@ impl Step<'_> {
             Ok(spec) => RunSpec { action: Some("validate-all"), ..spec },
             Err(refused) => return self.find(CheckCode::Installation, refused.output),
         };
-        self.passwords = self.trial.runs.passwords().read(&Settings::of_run(&spec)).await;
+        self.passwords = self.trial.runs.passwords().read(&spec.settings()).await;
         match &spec.runner {
             Runner::Systemd { unit } => self.server(unit).await,
             Runner::Script { path } => self.script(&path.to_string_lossy()).await,

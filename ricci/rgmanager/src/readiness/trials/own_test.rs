@@ -8,6 +8,7 @@ use management::formats::{commands, quotes};
 use model::sentence;
 use model::sentence::Sentence;
 use model::status::{CheckCode, CheckState};
+use node::output::server_passwords::Settings;
 
 use super::outcome::TrialCheck;
 use super::programs::is_installed;
@@ -16,7 +17,6 @@ use super::server_tests::{self, NOT_INSTALLED};
 use super::{LIMIT, Step, beyond_test, fails};
 use crate::resources::output::cause::cause;
 use crate::resources::output::quoted_settings;
-use crate::resources::output::server_passwords::Settings;
 
 /// A test that ends without a result after this time has timed out.
 const SLOW: Duration = Duration::from_secs(25);

@@ -5,8 +5,8 @@
 
 use engine::Operation;
 use management::formats::quotes;
+use node::output::excerpt::names_a_fault;
 
-use super::excerpt::names_a_fault;
 use super::ports;
 use super::quoted_settings::FULL_OUTPUT;
 use crate::resources::run::EXIT_REASON;

@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 
 use machine::mutex::lock;
 use management::formats::passwords::Passwords;
-
-use crate::resources::output::server_passwords::Settings;
+use node::output::server_passwords::Settings;
 
 const READ_LIMIT: Duration = Duration::from_secs(15);
 /// How long a failure waits for the edits since the last reading.

@@ -2,9 +2,6 @@
 //! settings.
 
 pub(crate) mod cause;
-pub(crate) mod excerpt;
 pub(super) mod known_passwords;
-pub(crate) mod masking;
 pub(crate) mod ports;
 pub(crate) mod quoted_settings;
-pub mod server_passwords;

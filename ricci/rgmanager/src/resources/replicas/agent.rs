@@ -7,11 +7,11 @@ use std::time::Duration;
 use engine::{Operation, Run, RunId};
 use model::attributes::{AttributeChange, Role, Scope, role_name};
 use model::conf::services::replicated;
+use node::agents::crm_tools::{clone_variables, meta};
 use tokio_util::sync::CancellationToken;
 
 use super::Context;
 use super::view::{Notice, View};
-use crate::resources::crm_tools::{clone_variables, meta};
 use crate::resources::plan;
 use crate::resources::run::{OCF_SUCCESS, RunResult, RunSpec};
 use crate::resources::timeouts::Times;

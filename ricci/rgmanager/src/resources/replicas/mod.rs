@@ -26,7 +26,6 @@ use self::agent::Agent;
 use self::view::Notice;
 pub(crate) use self::view::View;
 use crate::resources::agents::Runs;
-use crate::resources::output::server_passwords::Settings;
 use crate::resources::run::RunResult;
 use crate::resources::timeouts::Times;
 use machine::mutex::lock;
@@ -83,7 +82,7 @@ impl Replicas {
     pub(crate) fn start(&self, id: RunId, run: &Run, is_probe: bool, times: &Times) -> Result<(), RunResult> {
         let agent = Agent::new(&self.context, id, run, is_probe, times)?;
         let (part, operation, name) = (replicated::part(&run.resource), run.operation, run.resource.name.clone());
-        self.context.runs.start_with((id, is_probe), Settings::of_run(&agent.check), |abort| async move {
+        self.context.runs.start_with((id, is_probe), agent.check.settings(), |abort| async move {
             let agent = agent.aborted_by(abort);
             let finished = match (part, operation) {
                 (Some(ReplicatedPart::Copy), Operation::Start) => agent.start().await,

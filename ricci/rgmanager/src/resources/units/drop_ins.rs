@@ -184,7 +184,7 @@ impl DropIns {
 }
 
 /// For a node that leaves its cluster, or hands its services to another manager.
-pub async fn remove_guards(places: &SystemPaths) {
+pub(crate) async fn remove_guards(places: &SystemPaths) {
     let folder = places.unit_guards.clone();
     if off_loop(move || write(&folder, GUARD_FILE, &Contents::new())).await.has_changed {
         reload(places).await;

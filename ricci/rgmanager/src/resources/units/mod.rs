@@ -4,7 +4,7 @@
 //! `resource` starts and checks a server, with `liveness`, `record` and `planned_work`; `stop` stops it; both wait for
 //! their `jobs`. `drop_ins` and `permits` keep others from starting it.
 
-pub mod drop_ins;
+pub(crate) mod drop_ins;
 mod jobs;
 mod liveness;
 pub(crate) mod permits;

@@ -1,0 +1,155 @@
+//! Reads and replaces one path. Each folder on the way is opened by itself, so no link is followed, not even one that
+//! a user creates meanwhile.
+
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::os::fd::OwnedFd;
+use std::path::Path;
+
+use rustix::fs::{self, AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
+use rustix::io::Errno;
+
+use super::accounts::{Accounts, GROUPS, USERS};
+use super::version::{BYTES_MAX, Content, Digest, FileEntry, STAGED};
+use super::{Result, cannot_read};
+
+/// Without `NONBLOCK`, a file that has become a pipe would block forever.
+const READ: OFlags = OFlags::NOFOLLOW.union(OFlags::CLOEXEC).union(OFlags::NONBLOCK);
+
+/// A name in an open folder.
+pub struct FolderEntry<'a> {
+    pub folder: &'a OwnedFd,
+    pub path: &'a str,
+}
+
+fn enter(folder: &OwnedFd, name: &str) -> rustix::io::Result<OwnedFd> {
+    fs::openat(folder, name, READ | OFlags::DIRECTORY, Mode::empty())
+}
+
+/// The folder that contains a path. `root` is `/` except in tests.
+pub fn parent(root: &Path, path: &str, creates: bool) -> rustix::io::Result<OwnedFd> {
+    let mut folder = fs::open(root, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
+    for name in path.rsplit_once('/').unwrap_or_default().0.split('/').skip(1) {
+        let usual = Mode::from_raw_mode(0o755);
+        if creates && fs::mkdirat(&folder, name, usual).is_ok() {
+            fs::fchmod(enter(&folder, name)?, usual)?;
+            fs::fsync(&folder)?;
+        }
+        folder = enter(&folder, name)?;
+    }
+    Ok(folder)
+}
+
+pub fn read(root: &Path, path: &str) -> Result<Vec<u8>> {
+    let folder = &parent(root, path, false).map_err(|error| cannot_read(path, error))?;
+    FolderEntry { folder, path }.read().map_err(|error| cannot_read(path, error))
+}
+
+/// What is at a path now.
+pub fn entry(root: &Path, path: &str, accounts: &mut Accounts) -> Result<Option<FileEntry>> {
+    match parent(root, path, false) {
+        Ok(folder) => FolderEntry { folder: &folder, path }.present(accounts),
+        Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
+        Err(error) => Err(cannot_read(path, error)),
+    }
+}
+
+impl FolderEntry<'_> {
+    pub fn name(&self) -> &str {
+        self.path.rsplit('/').next().unwrap_or_default()
+    }
+
+    pub fn enter(&self) -> rustix::io::Result<OwnedFd> {
+        enter(self.folder, self.name())
+    }
+
+    pub fn stat(&self) -> Result<Option<Stat>> {
+        match fs::statat(self.folder, self.name(), AtFlags::SYMLINK_NOFOLLOW) {
+            Err(Errno::NOENT) => Ok(None),
+            found => found.map(Some).map_err(|error| cannot_read(self.path, error)),
+        }
+    }
+
+    pub fn open(&self) -> io::Result<File> {
+        Ok(File::from(fs::openat(self.folder, self.name(), READ, Mode::empty())?))
+    }
+
+    fn read(&self) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.open()?.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    pub(super) fn present(&self, accounts: &mut Accounts) -> Result<Option<FileEntry>> {
+        self.stat()?.map_or(Ok(None), |stat| self.entry(&stat, accounts))
+    }
+
+    /// `None` for a socket, a pipe or a device.
+    pub fn entry(&self, stat: &Stat, accounts: &mut Accounts) -> Result<Option<FileEntry>> {
+        let content = match FileType::from_raw_mode(stat.st_mode) {
+            FileType::Directory => Ok(Content::Folder),
+            FileType::RegularFile => {
+                self.read().map(|bytes| Content::File { digest: Digest::of(&bytes), bytes: bytes.len() as u64 })
+            }
+            FileType::Symlink => fs::readlinkat(self.folder, self.name(), Vec::new())
+                .map_err(io::Error::from)
+                .and_then(|target| target.into_string().map(Content::Link).map_err(io::Error::other)),
+            _ => return Ok(None),
+        };
+        let content = content.map_err(|error| cannot_read(self.path, error))?;
+        let (user, group) = (accounts.name(USERS, stat.st_uid)?, accounts.name(GROUPS, stat.st_gid)?);
+        Ok(Some(FileEntry { content, mode: stat.st_mode & 0o7777, user, group }))
+    }
+
+    /// Writes an entry under another name, with its final rights.
+    pub(super) fn stage(&self, entry: &FileEntry, bytes: &[u8], ids: (u32, u32)) -> io::Result<()> {
+        self.unstage()?;
+        match &entry.content {
+            Content::Folder => {
+                fs::mkdirat(self.folder, STAGED, Mode::RWXU)?;
+                set_rights(&enter(self.folder, STAGED)?, entry, ids)
+            }
+            Content::File { .. } => {
+                let new = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+                let mut file = File::from(fs::openat(self.folder, STAGED, new, Mode::RUSR)?);
+                file.write_all(bytes)?;
+                set_rights(&file.into(), entry, ids)
+            }
+            Content::Link(target) => {
+                fs::symlinkat(target, self.folder, STAGED)?;
+                let (user, group) = (Some(Uid::from_raw(ids.0)), Some(Gid::from_raw(ids.1)));
+                Ok(fs::chownat(self.folder, STAGED, user, group, AtFlags::SYMLINK_NOFOLLOW)?)
+            }
+        }
+    }
+
+    pub(super) fn unstage(&self) -> io::Result<()> {
+        unlink(self.folder, STAGED)
+    }
+
+    /// Gives the staged entry its name.
+    pub(super) fn switch(&self) -> io::Result<()> {
+        fs::renameat(self.folder, STAGED, self.folder, self.name())?;
+        Ok(fs::fsync(self.folder)?)
+    }
+
+    pub fn remove(&self) -> io::Result<()> {
+        unlink(self.folder, self.name())?;
+        Ok(fs::fsync(self.folder)?)
+    }
+}
+
+/// A folder that still has files stays.
+fn unlink(folder: &OwnedFd, name: &str) -> io::Result<()> {
+    let removed = match fs::unlinkat(folder, name, AtFlags::empty()) {
+        Err(Errno::ISDIR) => fs::unlinkat(folder, name, AtFlags::REMOVEDIR),
+        other => other,
+    };
+    if matches!(removed, Err(Errno::NOENT | Errno::NOTEMPTY)) { Ok(()) } else { Ok(removed?) }
+}
+
+pub(super) fn set_rights(open: &OwnedFd, entry: &FileEntry, (user, group): (u32, u32)) -> io::Result<()> {
+    fs::fchown(open, Some(Uid::from_raw(user)), Some(Gid::from_raw(group)))?;
+    fs::fchmod(open, Mode::from_raw_mode(entry.mode))?;
+    Ok(fs::fsync(open)?)
+}
