@@ -1,4 +1,5 @@
-//! What only one crate may do: `ricci/machine` alone touches the operating system. Called by `tidy`.
+//! What only one crate may do: `ricci/machine` alone touches the operating system, and the code of
+//! `ricci/rgmanager` runs in the daemon. Called by `tidy`.
 
 use std::path::Path;
 
@@ -25,8 +26,34 @@ const OF_MACHINE: [Rule; 8] = [
     Rule { folder: "", text: "AddressFamily::NETLINK", instead: "machine::netlink" },
 ];
 
+/// The libraries that depend on the daemon's crate, and all that they may take from it.
+const USERS_OF_DAEMON: [&str; 2] = ["ricci/src", "ricci/commands/src"];
+const MAIN_OF_DAEMON: &str = "ricci/src/bin/rgmanager.rs";
+const LENT_BY_DAEMON: [&str; 4] =
+    ["resources::without_cluster", "BackupWork", "{BackupRequest, BackupWork}", "reindex"];
+
 pub(super) fn check(path: &Path, text: &str, complaints: &mut Vec<String>) {
-    if !is_product(path) || path.starts_with(MACHINE) || path == Path::new(LAUNCHER) {
+    if is_product(path) {
+        check_machine(path, text, complaints);
+        check_daemon(path, text, complaints);
+    }
+}
+
+fn check_daemon(path: &Path, text: &str, complaints: &mut Vec<String>) {
+    if !USERS_OF_DAEMON.iter().any(|folder| path.starts_with(folder)) || path == Path::new(MAIN_OF_DAEMON) {
+        return;
+    }
+    for (number, line) in code(text) {
+        let mut imports = line.split("rgmanager::").skip(1);
+        if imports.any(|import| !LENT_BY_DAEMON.iter().any(|lent| import.starts_with(lent))) {
+            let place = format!("{}:{number}", path.display());
+            complaints.push(format!("{place}: this code belongs to the daemon; move what both need to ricci/node"));
+        }
+    }
+}
+
+fn check_machine(path: &Path, text: &str, complaints: &mut Vec<String>) {
+    if path.starts_with(MACHINE) || path == Path::new(LAUNCHER) {
         return;
     }
     for (number, line) in code(text) {
@@ -70,6 +97,14 @@ mod tests {
             assert_eq!(complaints(path, start).len(), 0, "{path}");
         }
         assert_eq!(complaints("ricci/src/leave.rs", &format!("mod tests {{\n{start}}}\n")).len(), 0);
+    }
+
+    #[test]
+    fn only_its_main_takes_the_inside_of_the_daemon() {
+        let import = "use rgmanager::daemon::log;";
+        assert_eq!(complaints("ricci/commands/src/clustat/mod.rs", import).len(), 1);
+        assert_eq!(complaints("ricci/src/bin/rgmanager.rs", import).len(), 0);
+        assert_eq!(complaints("ricci/src/leave.rs", "use rgmanager::resources::without_cluster;").len(), 0);
     }
 
     #[test]
