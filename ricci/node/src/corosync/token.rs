@@ -23,8 +23,8 @@ pub struct TokenWatch {
     tokens: u64,
     /// When `tokens` was first seen.
     since: Instant,
-    /// How often corosync had begun and finished forming a ring at the last sample.
-    formations: Option<(u64, u64)>,
+    /// At the last sample.
+    formations: Option<Formations>,
     /// When the current change of the membership was noticed.
     changing_since: Option<Instant>,
     steady: Option<LastToken>,
@@ -47,6 +47,27 @@ pub struct TokenSample {
     pub late_ms: u64,
     /// How many times corosync has begun to form a new ring.
     pub rings: u64,
+}
+
+/// How often corosync has begun and finished forming a ring.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Formations {
+    begun: u64,
+    finished: u64,
+}
+
+impl Formations {
+    /// A whole ring can form between the two queries. In the other order, its beginning would be seen after its end,
+    /// and sampling would wait for an end that never comes.
+    fn read(mut number: impl FnMut(&str) -> Result<u64, CallError>) -> Result<Self, CallError> {
+        let finished = number("stats.srp.operational_entered")?;
+        let begun = number("stats.srp.gather_entered")?;
+        Ok(Self { begun, finished })
+    }
+
+    fn is_forming_since(self, before: Self) -> bool {
+        self.begun != before.begun && self.finished == before.finished
+    }
 }
 
 impl TokenWatch {
@@ -86,12 +107,12 @@ impl TokenWatch {
         if has_token {
             (self.tokens, self.since, away_ms) = (tokens, Instant::now(), 0);
         }
-        let begun = number(&self.statistics, "stats.srp.gather_entered")?;
-        let finished = number(&self.statistics, "stats.srp.operational_entered")?;
-        if has_token && self.formations == Some((begun, finished)) {
+        let formations = Formations::read(|key| number(&self.statistics, key))?;
+        let begun = formations.begun;
+        if has_token && self.formations == Some(formations) {
             self.steady = Some(LastToken { rings: begun, token_at: self.since });
         }
-        if self.formations.replace((begun, finished)).is_some_and(|before| before.0 != begun && before.1 == finished) {
+        if self.formations.replace(formations).is_some_and(|before| formations.is_forming_since(before)) {
             self.changing_since = Some(Instant::now());
         }
         // How long an idle member holds the token. It changes with the token timeout while corosync runs.
@@ -129,4 +150,17 @@ impl TokenWatch {
 
 pub(super) fn number(cmap: &Cmap, key: &str) -> Result<u64, CallError> {
     Ok(cmap.value(key)?.as_ref().and_then(Value::as_u64).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ring_that_forms_during_a_sample_is_not_forming_at_the_next_one() {
+        let mut counts = [4, 5].into_iter();
+        let during = Formations::read(|_| Ok(counts.next().unwrap())).unwrap();
+        let after = Formations::read(|_| Ok(5)).unwrap();
+        assert!(!after.is_forming_since(during));
+    }
 }
