@@ -762,7 +762,15 @@ impl Engine {
             _ => FactSeverity::Warning,
         };
         self.dirty = true;
-        out.actions.push(Action::Publish(Fact { at, subject, severity, kind, text: text.into(), reason: None }));
+        out.actions.push(Action::Publish(Fact {
+            at,
+            subject,
+            severity,
+            kind,
+            text: text.into(),
+            reason: None,
+            detail: None,
+        }));
     }
 }
 

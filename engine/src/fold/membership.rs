@@ -9,7 +9,7 @@ use model::ids::{ConfVersion, NodeId, ServiceName, Time};
 use model::placement::level;
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
-use model::status::{FactKind, FactSeverity, FenceConfirmationKind, Placement, Reason, Subject};
+use model::status::{FactDetail, FactKind, FactSeverity, FenceConfirmationKind, Placement, Reason, Subject};
 
 use crate::fold::requests::is_about_database;
 use crate::fold::step::{FoldEffects, Step, done};
@@ -145,6 +145,7 @@ impl ReplicatedState {
                 sentence!("Service {service} is already running on {node}", service, node = node_name(conf, node)),
                 Some(Reason::TakenOver { node: node_name(conf, node) }),
             );
+            folded.detail(FactDetail::Running { node: node_name(conf, node) });
         }
         for (&id, member) in &mut self.members {
             member.forget_granted(id, &self.services);

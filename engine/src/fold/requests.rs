@@ -11,7 +11,7 @@ use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
 use model::sentence::Sentence;
 use model::status::{
-    Answer, Command, DatabaseReason, FactKind, FactSeverity, Outcome, Reason, Refusal, Request, Subject,
+    Answer, Command, DatabaseReason, FactDetail, FactKind, FactSeverity, Outcome, Reason, Refusal, Request, Subject,
 };
 
 use crate::fold::step::{FoldEffects, Step, done};
@@ -82,6 +82,7 @@ impl ReplicatedState {
         }
         let text = sentence!("Request {verb} by {origin} was accepted", verb, origin = request.origin);
         folded.fact(at, subject, FactSeverity::Info, FactKind::RequestAccepted, text, None);
+        folded.detail(FactDetail::Request { verb: verb.to_owned() });
         folded.answers.push((request.id.clone(), Answer::Accepted));
         match handling {
             RequestDisposition::Already(code) => {

@@ -5,7 +5,7 @@ use model::feature::Feature;
 use model::ids::{NodeId, NodeName, RequestId, ServiceName, Time};
 use model::rhel6_text::ResultCode;
 use model::sentence::Sentence;
-use model::status::{Answer, Fact, FactKind, FactSeverity, Outcome, Reason, Subject};
+use model::status::{Answer, Fact, FactDetail, FactKind, FactSeverity, Outcome, Reason, Subject};
 
 use crate::state::replicated::node_name;
 use crate::types::ConfText;
@@ -37,7 +37,14 @@ impl FoldEffects {
         text: Sentence,
         reason: Option<Reason>,
     ) {
-        self.facts.push(Fact { at, subject, severity, kind, text: text.into(), reason });
+        self.facts.push(Fact { at, subject, severity, kind, text: text.into(), reason, detail: None });
+    }
+
+    /// Adds a detail to the last event.
+    pub(crate) fn detail(&mut self, detail: FactDetail) {
+        if let Some(fact) = self.facts.last_mut() {
+            fact.detail = Some(detail);
+        }
     }
 }
 

@@ -253,6 +253,7 @@ impl<'a> Simulation<'a> {
             kind: FactKind::ConfInForce,
             text: sentence!("Configuration version {version} is active", version = conf.version).into(),
             reason: None,
+            detail: None,
         });
         let digest = model::conf::digest(text);
         self.state.conf = ConfText { version: conf.version, digest, text: text.to_owned() };
@@ -491,6 +492,7 @@ impl<'a> Simulation<'a> {
             kind: FactKind::QuorumLost,
             text,
             reason: Some(Reason::NotQuorate),
+            detail: None,
         });
         let changes = before
             .state

@@ -198,6 +198,7 @@ impl Cluster {
                 kind: FactKind::ServiceStarted,
                 text: format!("{full} started on {owner}, {mark}").into(),
                 reason: None,
+                detail: None,
             };
             let head = ClusterStatus { nodes: Vec::new(), services: Vec::new(), ..status.clone() };
             StreamItem::Change {

@@ -11,6 +11,7 @@ use model::attributes::AttributeChange;
 use model::control_socket::{Reply, SocketRequest};
 use model::ids::Time;
 use model::status::Answer;
+use model::status::legacy_texts::INVALID_REQUEST;
 use model::status::risks::AcceptedRisk;
 use model::survival::{Survival, SurvivalQuery};
 
@@ -80,7 +81,7 @@ pub(crate) async fn set_attributes(app: &App, changes: Vec<AttributeChange>) -> 
 /// After an upgrade, the old rgmanager may still run and not support the request.
 fn of_older(error: SocketError) -> ApiError {
     match error {
-        SocketError::Told(text) if text.starts_with("invalid request") => {
+        SocketError::Told(text) if text.starts_with(INVALID_REQUEST) => {
             ApiError::refused("rgmanager on this node is older than ricci; run: systemctl reload rgmanager".to_owned())
         }
         other => other.into(),

@@ -46,7 +46,7 @@ impl Stage {
 
     fn happen(&self, text: &str) {
         let (subject, severity, kind) = (Subject::Cluster, FactSeverity::Info, FactKind::ClusterFormed);
-        self.feed.tell(Fact { at: Time(1), subject, severity, kind, text: text.into(), reason: None });
+        self.feed.tell(Fact { at: Time(1), subject, severity, kind, text: text.into(), reason: None, detail: None });
         self.feed.publish(status());
     }
 }

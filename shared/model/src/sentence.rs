@@ -41,6 +41,11 @@ impl Sentence {
         Self { id: id.into(), args }
     }
 
+    /// Whether the same `sentence!` has made both, with whatever values.
+    pub fn has_form_of(&self, model: &Self) -> bool {
+        self.id == model.id
+    }
+
     /// The sentence in English.
     pub fn text(&self) -> String {
         let value = |place: &str| match place.strip_prefix('^') {

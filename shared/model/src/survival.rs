@@ -12,7 +12,7 @@ use crate::placement::prerequisites::is_lack;
 use crate::rhel6_text::ServiceState;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
-use crate::status::{ClusterStatus, DatabaseReason, Reason, Refusal};
+use crate::status::{ClusterStatus, DatabaseReason, Reason, Refusal, failed_trial, legacy_texts};
 pub use crate::status::{Fault, WeakPoint, WeakPointCause};
 
 /// Which failures to try, and with which configuration.
@@ -260,9 +260,9 @@ fn is_lack_of_standby(reason: &Reason) -> bool {
     matches!(reason, Reason::Database { why: DatabaseReason::NoCurrentCopy { commits_wait: true } })
 }
 
-/// Of the reasons that exclude a node, only `failed_trial` has this value, in every release.
 fn is_of_trial(why: &Text) -> bool {
-    why.sentence().is_some_and(|said| said.args.contains_key("fault"))
+    let model = failed_trial(&NodeName::default(), &Text::default());
+    why.sentence().is_some_and(|said| said.has_form_of(&model) || legacy_texts::is_failed_trial(said))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ mod boundaries;
 mod citations;
 mod layers;
 pub(crate) mod licences;
+mod own_texts;
 mod shell;
 mod sources;
 mod stories;

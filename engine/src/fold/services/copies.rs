@@ -6,7 +6,7 @@ use model::feature::Feature;
 use model::ids::{NodeId, ServiceName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
-use model::status::{FactKind, FactSeverity, Outcome, Reason};
+use model::status::{FactDetail, FactKind, FactSeverity, Outcome, Reason};
 
 use crate::fold::step::{FoldEffects, Step};
 use crate::state::copies::{CopyState, is_in_domain};
@@ -167,6 +167,7 @@ impl ServiceRecord {
             CopyState::Running => {
                 let text = sentence!("Service {service} is now running on {node}", service, node);
                 step.fact(FactSeverity::Info, FactKind::ServiceStarted, text, None);
+                step.folded.detail(FactDetail::Running { node });
             }
             CopyState::Failed(failure) => {
                 let text = sentence!("{service}: {failure}", service, failure = failure.with_node());

@@ -8,7 +8,7 @@ use model::ids::{Epoch, NodeId, NodeName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
 use model::sentence::Sentence;
-use model::status::{Command, FactKind, FactSeverity, Failure, Outcome, Reason};
+use model::status::{Command, FactDetail, FactKind, FactSeverity, Failure, Outcome, Reason};
 
 use crate::fold::step::{FoldEffects, Step};
 use crate::state::copies::CopyState;
@@ -299,6 +299,7 @@ impl ServiceRecord {
             None => sentence!("Service {service} is {state}, was on {node}", service, state = next.name(), node = was),
         };
         step.fact(FactSeverity::Warning, FactKind::ServiceRecovering, text, Some(reason));
+        step.folded.detail(FactDetail::OwnerLost { node: was, state: next });
         let text = "the node failed while processing the request".to_owned();
         match unstopped {
             _ if !self.is_ordered_down() => self.end_order(step.folded, ResultCode::NodeDead, None, text),
@@ -323,6 +324,7 @@ impl ServiceRecord {
         let service = step.service;
         let text = sentence!("Service {service} is now running on {node}", service, node = name);
         step.fact(FactSeverity::Info, FactKind::ServiceStarted, text, Some(self.reason.clone()));
+        step.folded.detail(FactDetail::Running { node: name });
         if !self.is_ordered_down() {
             self.judge_order(step, String::new());
         }
@@ -358,6 +360,9 @@ impl ServiceRecord {
         self.enter(ServiceState::Recoverable, step.at, reason.clone());
         let text = sentence!("{service}: {failure}", service = step.service, failure = failure.sentence());
         step.fact(FactSeverity::Error, FactKind::ResourceFailed, text, Some(reason));
+        if let Some(cause) = failure.cause() {
+            step.folded.detail(FactDetail::Failure { cause: cause.to_owned() });
+        }
     }
 
     pub(crate) fn stopped(&mut self, step: &mut Step<'_>, is_known: impl Fn(NodeId) -> bool) {

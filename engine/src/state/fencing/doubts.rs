@@ -5,7 +5,7 @@ use model::conf::types::{Conf, FenceMethod};
 use model::ids::{NodeId, NodeName, Time};
 use model::sentence;
 use model::sentence::Sentence;
-use model::status::{Alarm, AlarmKind, FenceVerdict};
+use model::status::{Alarm, AlarmKind, AlarmTopic, FenceVerdict};
 
 use crate::state::replicated::ReplicatedState;
 use crate::types::{Doubt, DoubtCause};
@@ -130,6 +130,7 @@ impl Doubt {
             ),
         };
         Alarm::new(AlarmKind::FenceMethod, self.sentence(node, method), Alarm::remedy_with(advice, command), self.at)
+            .about(AlarmTopic::FenceMethod { method: method.name.clone() })
     }
 
     pub(crate) fn new(at: Time, by: NodeName, cause: DoubtCause) -> Self {

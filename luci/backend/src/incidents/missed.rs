@@ -4,10 +4,10 @@
 use model::ids::{NodeName, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence;
-use model::sentence::{Sentence, Text};
+use model::sentence::Sentence;
 use model::status::{
-    AddressReason, ClusterStatus, Fact, FactKind, FactSeverity, FenceConfirmationKind, FenceOutcome, Membership,
-    NodeStatus, Reason, ServiceStatus, Subject,
+    AddressReason, ClusterStatus, Fact, FactDetail, FactKind, FactSeverity, FenceConfirmationKind, FenceOutcome,
+    LossDetail, Membership, NodeStatus, Reason, ServiceStatus, Subject,
 };
 
 /// The time from the last status before a break of the stream, until a quorate member reports again.
@@ -50,8 +50,7 @@ impl StreamGap {
             let Some(FenceOutcome { at, how, .. }) = fenced.filter(|_| !self.reported.contains(&subject)) else {
                 continue;
             };
-            let text = lost(name, at.since_ms(self.since));
-            facts.push(fact(Time(at.0.saturating_sub(1)), &subject, FactSeverity::Error, FactKind::NodeLost, text));
+            facts.push(lost(name, *at, at.since_ms(self.since)));
             facts.push(fact(*at, &subject, FactSeverity::Info, FactKind::Fenced, fencing(name, how)));
             let owned = self.before.services.iter().filter(|service| service.owner.as_ref() == Some(name));
             let reason = Reason::OwnerFenced { node: name.clone() };
@@ -78,10 +77,7 @@ impl StreamGap {
             Some((service, reason, service.last_transition.filter(|at| is_taken && *at > self.since)?))
         };
         let moved = Vec::from_iter(owned.iter().filter_map(moved));
-        let noticed = |at: Time| {
-            let text = lost(name, at.since_ms(self.since));
-            fact(Time(at.0.saturating_sub(1)), &subject, FactSeverity::Error, FactKind::NodeLost, text)
-        };
+        let noticed = |at: Time| lost(name, at, at.since_ms(self.since));
         let Some(first_at) = moved.iter().map(|(.., at)| *at).min() else {
             // The services have returned to the node, and the time of their failover is unknown.
             let outcome = now.node(name)?.last_fenced.as_ref().filter(|it| it.at > self.since)?;
@@ -94,14 +90,16 @@ impl StreamGap {
     }
 }
 
-/// For the event of a missed failure: the time since luci last saw the node running.
-pub(super) fn unseen_ms(text: &Text) -> Option<i64> {
-    let sentence = text.sentence().filter(|sentence| sentence.id == lost(&NodeName::default(), 0).id)?;
-    sentence.args.get("ms")?.to_string().parse().ok()
-}
-
-fn lost(name: &NodeName, ms: u64) -> Sentence {
-    sentence!("{name} failed while luci had no contact with the cluster; the last report was {ms} ms earlier", name, ms)
+/// `ms`: the time since luci last saw the node running.
+fn lost(name: &NodeName, noticed: Time, ms: u64) -> Fact {
+    let text = sentence!(
+        "{name} failed while luci had no contact with the cluster; the last report was {ms} ms earlier",
+        name,
+        ms
+    );
+    let at = Time(noticed.0.saturating_sub(1));
+    let detail = Some(FactDetail::NodeLoss(LossDetail { unseen_ms: Some(ms), ..LossDetail::default() }));
+    Fact { detail, ..fact(at, &Subject::Node(name.clone()), FactSeverity::Error, FactKind::NodeLost, text) }
 }
 
 fn fencing(name: &NodeName, how: &FenceConfirmationKind) -> Sentence {
@@ -123,14 +121,16 @@ fn recovery(status: &ServiceStatus, failed: &NodeName, at: Time, reason: &Reason
     let state = ServiceState::Recovering.name();
     let text = sentence!("Service {service} is {state}, was on {node}", service, state, node = failed);
     let taken = fact(at, &subject, FactSeverity::Warning, FactKind::ServiceRecovering, text);
-    let mut facts = vec![Fact { reason: Some(reason.clone()), ..taken }];
+    let detail = Some(FactDetail::OwnerLost { node: failed.clone(), state: ServiceState::Recovering });
+    let mut facts = vec![Fact { reason: Some(reason.clone()), detail, ..taken }];
     if let (ServiceState::Started, Some(node), Some(started)) = (status.state, &status.owner, status.last_transition) {
         let text = sentence!("Service {service} is now running on {node}", service, node);
-        facts.push(fact(started.max(at), &subject, FactSeverity::Info, FactKind::ServiceStarted, text));
+        let start = fact(started.max(at), &subject, FactSeverity::Info, FactKind::ServiceStarted, text);
+        facts.push(Fact { detail: Some(FactDetail::Running { node: node.clone() }), ..start });
     }
     facts
 }
 
 fn fact(at: Time, subject: &Subject, severity: FactSeverity, kind: FactKind, text: Sentence) -> Fact {
-    Fact { at, subject: subject.clone(), severity, kind, text: text.into(), reason: None }
+    Fact { at, subject: subject.clone(), severity, kind, text: text.into(), reason: None, detail: None }
 }

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::detection::fast_detection::{Detection, Evidence};
+use model::detection::fast_detection::Evidence;
 use model::rhel6_text::ServiceState;
 use model::sentence;
-use model::sentence::{Sentence, Text, Value};
-use model::status::{AddressReason, ClusterStatus, Membership, Reason};
+use model::sentence::Text;
+use model::status::{AddressReason, ClusterStatus, FactDetail, LossDetail, Membership, Reason};
 use serde::{Deserialize, Serialize};
 
 use super::clients::{Gap, MeasuredOutage};
@@ -20,8 +20,6 @@ use crate::repo::history::events::Event;
 const GRACE_MS: i64 = 10_000;
 /// A silent owner is replaced sooner. If that takes longer, it has answered for its addresses in the meantime.
 const PROBES_MS_MAX: i64 = 5_000;
-/// Part of the reason for stopping a deleted service.
-const REMOVED: &str = "removed from the configuration";
 /// Members use their own clocks.
 pub(super) const CLOCKS_APART_MS: i64 = 1_000;
 
@@ -118,33 +116,13 @@ impl Trace {
     }
 }
 
-/// `node1` in `Service service:web is now running on node1`.
-fn owner_in(text: &str) -> Option<&str> {
-    let (_, owner) = text.rsplit_once(" running on ")?;
-    Some(owner.trim_end_matches('.'))
-}
-
-/// The new state and the failed owner in `Service service:web is recovering, was on node1; it did not stop: …`.
-fn taken_from(text: &str) -> Option<(&str, &str)> {
-    let (state, owner) = text.split_once(", was on ")?;
-    let (_, state) = state.rsplit_once(' ')?;
-    Some((state, owner.split(';').next().unwrap_or(owner)))
-}
-
-/// Whether a service was stopped intentionally.
-fn is_wanted(event: &Event) -> bool {
-    let wanted = ["requested by", REMOVED, "autostart is off", "disabled earlier"];
-    event.reason.as_ref().is_some_and(|reason| wanted.iter().any(|part| reason.contains(part)))
-}
-
 /// What failed and why: `nginx failed to start on node2: port 80 is in use by apache2`.
 fn failure_in(event: &Event) -> Text {
-    let inner = |sentence: &Sentence, name: &str| sentence.args.get(name).cloned();
-    let cause = match event.data.sentence.as_ref().and_then(|sentence| inner(sentence, "failure")) {
-        Some(Value::Sentence(failure)) => inner(&failure, "cause"),
+    let cause = match event.detail() {
+        Some(FactDetail::Failure { cause }) => Some(cause),
         _ => None,
     };
-    match event.because().filter(|_| event.kind == "resource-failed").zip(cause) {
+    match event.because().zip(cause) {
         Some((failure, cause)) => sentence!("{failure}: {cause}", failure, cause).into(),
         None => event.said(),
     }
@@ -165,7 +143,9 @@ impl Scan {
         match event.kind.as_str() {
             "quorum-lost" if self.open_loss("").is_none() => self.begin_loss(event, event.at, false),
             "quorum-regained" => self.end_loss("", event, Phase::Quorum),
-            "request-accepted" if event.text.starts_with("Request fence ") => self.fence_asked = Some(event.at),
+            "request-accepted" if matches!(event.detail(), Some(FactDetail::Request { verb }) if verb == "fence") => {
+                self.fence_asked = Some(event.at)
+            }
             _ => {}
         }
     }
@@ -188,14 +168,11 @@ impl Scan {
 
     fn node_lost(&mut self, event: &Event) {
         let timing = event.data.timing.unwrap_or_default();
-        // After `fence_node`, the usual text is part of a longer one.
-        let by_hand = match event.data.sentence.as_ref().and_then(|sentence| sentence.args.get("loss")) {
-            Some(Value::Sentence(loss)) => Some(Text::from(Sentence::clone(loss))),
-            _ => None,
+        let LossDetail { detection: early, by_hand, unseen_ms } = match event.detail() {
+            Some(FactDetail::NodeLoss(detail)) => detail,
+            _ => LossDetail::default(),
         };
-        let early = Detection::of(by_hand.as_ref().unwrap_or(&event.said()));
-        let unseen_ms = super::missed::unseen_ms(&event.said());
-        let usual_ms = timing.detection_ms.min(unseen_ms.unwrap_or(i64::MAX));
+        let usual_ms = timing.detection_ms.min(unseen_ms.map_or(i64::MAX, u64::cast_signed));
         let from = event.at.saturating_sub(early.map_or(usual_ms, |early| early.after_ms.cast_signed()));
         match self.open_loss(&event.subject) {
             Some(index) if self.losses[index].requested => self.losses[index].trace.add(event),
@@ -209,7 +186,7 @@ impl Scan {
             None => self.begin_loss(event, from, false),
         }
         if let Some(index) = self.open_loss(&event.subject) {
-            self.losses[index].requested |= by_hand.is_some();
+            self.losses[index].requested |= by_hand;
         }
         if let Some(index) =
             self.open_loss(&event.subject).filter(|index| !self.losses[*index].requested && unseen_ms.is_none())
@@ -372,15 +349,15 @@ impl Scan {
             }
             "service-started" => {
                 self.end(event, Phase::Started);
-                if let Some(owner) = owner_in(&event.text) {
-                    self.owners.insert(service.to_owned(), owner.to_owned());
+                if let Some(FactDetail::Running { node }) = event.detail() {
+                    self.owners.insert(service.to_owned(), node.0);
                 }
             }
             "service-starting" => {
                 self.assume_quorum();
                 self.mark(event, Phase::Waited);
             }
-            "service-recovering" => match (&event.data.because, taken_from(&event.text)) {
+            "service-recovering" => match (&event.data.because, event.detail()) {
                 (
                     Some(Reason::WithoutFencing {
                         node,
@@ -388,13 +365,13 @@ impl Scan {
                     }),
                     _,
                 ) => self.taken_without_fencing(event, node.as_str(), *why),
-                (_, Some((state, owner))) => self.taken(event, state, owner),
+                (_, Some(FactDetail::OwnerLost { node, state })) => self.taken(event, state, node.as_str()),
                 // Without a failure before it, this is a planned move.
-                (_, None) => self.mark(event, Phase::Stopped),
+                _ => self.mark(event, Phase::Stopped),
             },
             "service-stopped" | "service-disabled" => {
                 self.owners.remove(service);
-                if is_wanted(event) {
+                if event.is_intended() {
                     self.end(event, Phase::Disabled);
                 } else if event.severity == "error" || self.open(service).is_some() {
                     self.fail_move(service);
@@ -438,7 +415,7 @@ impl Scan {
     fn follow_deletion(&mut self, event: &Event) {
         if matches!(event.kind.as_str(), "service-starting" | "service-started" | "service-stopped") {
             self.deleted.remove(&event.subject);
-        } else if event.reason.as_ref().is_some_and(|reason| reason.contains(REMOVED)) {
+        } else if event.is_of_removal() {
             self.deleted.insert(event.subject.clone());
         }
     }
@@ -474,7 +451,7 @@ impl Scan {
     }
 
     /// The cluster has taken the service from a failed node.
-    fn taken(&mut self, event: &Event, state: &str, owner: &str) {
+    fn taken(&mut self, event: &Event, state: ServiceState, owner: &str) {
         self.owners.remove(event.subject.as_str());
         if self.open(&event.subject).is_none() {
             let recent = |loss: &NodeLoss| loss.until.is_none_or(|until| event.at - until < CLOCKS_APART_MS);
@@ -484,7 +461,7 @@ impl Scan {
         }
         let outage = self.fail(event);
         // A service that was being disabled when its node failed is not expected to run.
-        if matches!(state, "disabled" | "stopped") {
+        if matches!(state, ServiceState::Disabled | ServiceState::Stopped) {
             outage.marks.push((Phase::Disabled, event.at));
             outage.until = Some(event.at);
         }
@@ -499,7 +476,7 @@ impl Scan {
             self.owners.remove(event.subject.as_str());
             self.fail(event).failure.get_or_insert_with(|| why.sentence(&node.into()).into());
         } else {
-            self.taken(event, ServiceState::Recovering.name(), node);
+            self.taken(event, ServiceState::Recovering, node);
         }
         self.mark(event, Phase::Probed);
         let Some(index) = loss.filter(|_| !self.owners.values().any(|owner| owner == node)) else { return };

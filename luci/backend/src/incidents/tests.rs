@@ -85,6 +85,41 @@ fn outage_begins_with_the_last_sign_of_life_and_its_parts_add_up() {
 }
 
 #[test]
+fn incidents_do_not_depend_on_the_wording_of_events() {
+    use model::status::Reason;
+    let mut events = events(
+        "1600 service:web service-started Service service:web is now running on n1
+        1700 service:old service-started Service service:old is now running on n1
+        1800 service:db service-started Service service:db is now running on n2
+        9000 service:db resource-failed service:db: monitor failed [script:db failed its check on n2]
+        9500 service:db service-disabled Service service:db is disabled [autostart is off]
+        35000 n1 node-lost n1 stopped responding
+        35010 n1 fence-decided Fencing n1 from n2, attempt 1
+        37000 n1 fenced n1 was fenced from n2 with method power
+        37000 service:old service-recovering Service service:old is disabled, was on n1
+        37000 service:web service-recovering Service service:web is recovering, was on n1
+        37400 service:web service-started Service service:web is now running on n2
+        90000 - request-accepted Request fence by root was accepted
+        90100 n2 fence-decided Fencing n2 from n1, attempt 1
+        91000 n2 node-lost n2 stopped responding",
+    );
+    let before = told(&events, None, 95_000);
+    for event in &mut events {
+        event.data.detail = event.detail();
+        event.data.because = event.is_intended().then_some(Reason::NoAutostart);
+    }
+    let reword = |event: &Event| Event {
+        text: "other words".into(),
+        reason: event.reason.as_ref().map(|_| "why".into()),
+        ..event.clone()
+    };
+    let mut reworded = Vec::from_iter(events.iter().map(reword));
+    assert_eq!(told(&reworded, None, 95_000), before);
+    reworded.iter_mut().for_each(|event| event.data = EventData::default());
+    assert_ne!(told(&reworded, None, 95_000), before);
+}
+
+#[test]
 fn loss_says_how_it_was_detected_and_fenced_and_begins_with_the_failure() {
     use model::detection::fast_detection::{Detection, Evidence};
     let course = |evidence: Option<Evidence>, decided_at: i64| {

@@ -796,7 +796,7 @@ fn lost(name: &str) -> Text {
 }
 
 fn fact_of(subject: Subject, kind: FactKind, text: &str) -> Fact {
-    Fact { at: now(), subject, severity: FactSeverity::Info, kind, text: text.into(), reason: None }
+    Fact { at: now(), subject, severity: FactSeverity::Info, kind, text: text.into(), reason: None, detail: None }
 }
 
 pub fn problem(status: StatusCode, code: ProblemCode, text: &str) -> Response {

@@ -180,6 +180,7 @@ async fn pages_that_need_the_latest_events_at_once_share_one_search() {
         kind: FactKind::NodeLost,
         text: "node2 is gone".into(),
         reason: None,
+        detail: None,
     };
     app.repo.store_facts(cluster.id, &[fact], &mut ReceivedEvents::default()).await.expect("stored");
     let results = try_join_all((0..20).map(|_| app.latest_events(&cluster))).await.expect("events");

@@ -8,7 +8,7 @@ use model::conf::cluster::watchdog;
 use model::conf::types::{Conf, Node};
 use model::sentence;
 use model::sentence::Text;
-use model::status::{ClusterStatus, Membership};
+use model::status::{AlarmTopic, ClusterStatus, Membership};
 
 use super::fence_tests::standing_badge;
 use crate::Shell;
@@ -61,7 +61,8 @@ fn line(node: &Node, status: Option<&ClusterStatus>, proofs: &[MethodStanding]) 
             sentence!("{node} is not a cluster member", node = node.name).into(),
         ),
         (_, Some(own), None) => {
-            let alarm = own.alarms.iter().find(|alarm| alarm.cause.text().contains("watchdog"));
+            let unusable = own.alarms.iter().find(|alarm| alarm.topic() == Some(AlarmTopic::Watchdog));
+            let alarm = unusable.or_else(|| own.fence_alarm(&method?.name));
             let why = alarm.map(|alarm| sentence!("{text}. {^hint}", text = alarm.cause, hint = alarm.remedy).into());
             (Badge { kind: Kind::Bad, word: "not armed" }, why.unwrap_or_default())
         }

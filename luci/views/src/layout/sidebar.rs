@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use backend::language::filters;
 use backend::watcher::Snapshot;
 use management::health::{Problem, ProblemKind, Remedy};
-use model::sentence::Value;
 
 use super::header::health_badge;
 use crate::components::badge::{self, Badge};
@@ -71,10 +70,7 @@ pub(crate) fn failing_devices(problem: &Problem) -> impl Iterator<Item = &str> {
     });
     // A scheduled check names the device only in its advice.
     let advice = problem.advice.as_ref().filter(|_| problem.kind == ProblemKind::Check);
-    named.chain(advice.and_then(|advice| match advice.sentence()?.args.get("device")? {
-        Value::Text(device) => Some(device.as_str()),
-        Value::Sentence(_) => None,
-    }))
+    named.chain(advice.and_then(management::health::checks::device_in_advice))
 }
 
 /// A link of the menu.

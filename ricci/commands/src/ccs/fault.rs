@@ -23,16 +23,18 @@ pub(super) struct CcsError {
     pub(super) is_silent: bool,
     /// The user has stopped a task, so no further one may begin.
     pub(super) is_interruption: bool,
+    /// ricci has refused the password.
+    pub(super) is_wrong_password: bool,
 }
 
 impl CcsError {
     pub(super) fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), code: 1, is_silent: false, is_interruption: false }
+        Self { text: text.into(), code: 1, is_silent: false, is_interruption: false, is_wrong_password: false }
     }
 
     /// An invalid command line.
     pub(super) fn usage(text: impl Into<String>) -> Self {
-        Self { text: text.into(), code: USAGE, is_silent: false, is_interruption: false }
+        Self { code: USAGE, ..Self::new(text) }
     }
 
     /// The line for stderr. An invalid command line names the help of its command.

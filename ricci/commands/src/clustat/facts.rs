@@ -37,6 +37,9 @@ pub(crate) struct NoFacts {
     pub text: String,
 }
 
+const NOT_RUNNING: &str =
+    "Service states unavailable: rgmanager is not running on this node (systemctl start rgmanager)";
+
 pub(super) fn gather() -> Result<Facts, NoFacts> {
     let mut told = None;
     let gap = match ask_once(&SocketRequest::Status, STATUS_LIMIT) {
@@ -55,9 +58,7 @@ pub(super) fn gather() -> Result<Facts, NoFacts> {
         Ok(_) => "Service states unavailable: unexpected response from rgmanager".to_owned(),
         Err(AskError::Late { .. }) => "Timed out waiting for a response from Resource Group Manager".to_owned(),
         Err(AskError::NotRunning { .. }) if conf_file::is_missing() => return without_conf(),
-        Err(AskError::NotRunning { .. }) => {
-            "Service states unavailable: rgmanager is not running on this node (systemctl start rgmanager)".to_owned()
-        }
+        Err(AskError::NotRunning { .. }) => NOT_RUNNING.to_owned(),
         Err(error) => format!("Service states unavailable: {}", model::chain(&error)),
     };
     // Until it has joined, rgmanager may lack the node names and the quorum state; corosync has both.
@@ -107,7 +108,7 @@ fn no_facts(problem: NoMembers, gap: String) -> NoFacts {
         _ => problem.text,
     };
     // Also mention rgmanager if it is running without corosync.
-    let text = if gap.contains("not running") { text } else { format!("{gap}\n{text}") };
+    let text = if gap == NOT_RUNNING { text } else { format!("{gap}\n{text}") };
     NoFacts { errno_text: problem.errno_text, text }
 }
 

@@ -11,6 +11,7 @@ use management::health::{
 use model::agents::fence_names::is_same_argument;
 use model::control_socket::{Reply, SocketRequest};
 use model::status::ClusterStatus;
+use model::status::legacy_texts::INVALID_REQUEST;
 
 use super::{facts, remedies};
 use crate::cluster::client::ask_once;
@@ -71,7 +72,7 @@ fn read_after_trials() -> Result<(Health, ClusterStatus), String> {
     match ask_once(&SocketRequest::Try, TRY_LIMIT).map_err(|error| model::chain(&error))? {
         Reply::Done => read(),
         Reply::PermissionDenied => Err("Permission denied; run this command as root".into()),
-        Reply::Error { text } if !text.starts_with("invalid request") => {
+        Reply::Error { text } if !text.starts_with(INVALID_REQUEST) => {
             let (health, status) = read()?;
             if health.severity().is_none() {
                 return Err("some checks have not finished, so the result is unknown; try again later".into());

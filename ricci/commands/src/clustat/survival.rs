@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use model::control_socket::{Reply, SocketRequest};
 use model::detection::forecast::slowest;
+use model::status::legacy_texts::INVALID_REQUEST;
 use model::survival::{Survival, SurvivalQuery, WeakPoint};
 
 use crate::cluster::client::ask_once;
@@ -35,7 +36,7 @@ fn ask(pairs: bool) -> Result<Survival, String> {
             None => Ok(*survival),
         },
         Reply::PermissionDenied => Err("Permission denied; run this command as root".into()),
-        Reply::Error { text } if !text.starts_with("invalid request") => Err(text),
+        Reply::Error { text } if !text.starts_with(INVALID_REQUEST) => Err(text),
         _ => Err("rgmanager is older than this command; run: systemctl reload rgmanager".into()),
     }
 }

@@ -198,6 +198,7 @@ mod tests {
             kind,
             text: String::new().into(),
             reason: None,
+            detail: None,
         };
         let node = |id, name: &str, is_member| NodeFacts {
             id: NodeId(id),

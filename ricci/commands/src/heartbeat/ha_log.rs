@@ -182,6 +182,7 @@ mod tests {
             kind: FactKind::NodeLost,
             text: text.into(),
             reason,
+            detail: None,
         };
         let line = line(&fact, "web2", Zone::Fixed(time::UtcOffset::UTC));
         line.replace(&format!("[{}]", std::process::id()), "[1]")

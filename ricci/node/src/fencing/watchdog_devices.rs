@@ -8,7 +8,7 @@ use model::conf::cluster::watchdog::{ITCO, Settings, TIMEOUT_S};
 use model::ids::Time;
 use model::sentence;
 use model::sentence::Sentence;
-use model::status::{Alarm, AlarmKind};
+use model::status::{Alarm, AlarmKind, AlarmTopic};
 
 use super::watchdog;
 use super::watchdog_drivers::{self, Module};
@@ -47,7 +47,7 @@ impl UnusableReason {
 
     pub fn alarm(&self, node: &str, now: Time) -> Alarm {
         let [cause, remedy] = self.explain(node);
-        Alarm::new(AlarmKind::Other, cause, remedy, now)
+        Alarm::new(AlarmKind::Other, cause, remedy, now).about(AlarmTopic::Watchdog)
     }
 
     fn explain(&self, node: &str) -> [Sentence; 2] {

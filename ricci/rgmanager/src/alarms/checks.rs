@@ -98,7 +98,7 @@ fn unarmed_sbd(node: &str, is_running: bool) -> sentence::Sentence {
 
 /// Whether `check_sbd` has raised it. Its released kind is `other`.
 pub(crate) fn is_of_sbd(alarm: &Alarm) -> bool {
-    [true, false].into_iter().any(|is_running| unarmed_sbd("", is_running).id == alarm.cause.id)
+    [true, false].into_iter().any(|is_running| alarm.cause.has_form_of(&unarmed_sbd("", is_running)))
 }
 
 async fn read(key: &Path) -> Option<Vec<u8>> {

@@ -17,6 +17,7 @@ use model::control_socket::{FenceOperation, LINE_MAX_BYTES, PutConfResult, Reply
 use model::ids::{ConfDigest, ConfVersion, NodeName, RequestId, ServiceName};
 use model::placement::why::{Assumption, Explanation, Prediction};
 use model::sentence::Sentence;
+use model::status::legacy_texts::INVALID_REQUEST;
 use model::status::{Answer, FenceAttempt, Outcome, Request, StreamPosition};
 use model::survival::{Survival, SurvivalQuery};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -283,7 +284,7 @@ impl ControlState {
             let ask = match serde_json::from_slice::<SocketRequest>(&line) {
                 Ok(ask) => ask,
                 Err(error) => {
-                    client.say(&Reply::Error { text: format!("invalid request: {error}") }).await?;
+                    client.say(&Reply::Error { text: format!("{}: {error}", INVALID_REQUEST) }).await?;
                     continue;
                 }
             };

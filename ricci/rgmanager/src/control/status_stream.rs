@@ -315,7 +315,7 @@ mod tests {
 
     fn fact(text: &str) -> Fact {
         let (subject, severity, kind) = (Subject::Cluster, FactSeverity::Info, FactKind::ClusterFormed);
-        Fact { at: Time(1), subject, severity, kind, text: text.into(), reason: None }
+        Fact { at: Time(1), subject, severity, kind, text: text.into(), reason: None, detail: None }
     }
 
     fn read(batch: &Batch) -> Vec<StreamItem> {

@@ -466,6 +466,7 @@ fn remembering(part: Part) -> Part {
         kind: FactKind::NodeLost,
         text: text.into(),
         reason,
+        detail: None,
     };
     let told = vec![
         fact(0, FactSeverity::Error, lost, None),
@@ -611,6 +612,7 @@ fn prediction(status: &ClusterStatus, assumption: &why::Assumption) -> Predictio
         kind: FactKind::ClusterFormed,
         text: text.into(),
         reason,
+        detail: None,
     };
     let (node1, node2) = (NodeName::from("node1"), NodeName::from("node2"));
     let lost = Reason::NodeLost { node: node1.clone() };

@@ -38,6 +38,7 @@ pub fn slow_board_hazard(conf: &Conf, evidence: &FenceEvidence) -> Option<Hazard
     Some(Hazard {
         code: CheckCode::SlowFenceDevice.row().name.to_owned(),
         node: evidence.node.clone(),
+        object: Some(String::new()),
         problem: sentence!("{problem}.", problem = slow_board(&device, took_ms)?).into(),
         advice: cipher_advice(&device).into(),
     })

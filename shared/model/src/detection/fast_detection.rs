@@ -1,11 +1,14 @@
 //! Fast failure detection: where it applies, and the event that records it
 //! (docs/operating/fencing.md#fast-failure-detection). rgmanager carries it out; luci reads the event.
 
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
 use crate::conf::cluster::links::port;
 use crate::conf::types::{Conf, FenceInstance, Node};
 use crate::ids::NodeName;
 use crate::sentence;
-use crate::sentence::{Sentence, Text};
+use crate::sentence::Sentence;
 
 /// With a shorter token timeout, the answer of a fence device comes too close to corosync's own membership change.
 /// Forcing a gather during that change can drop healthy nodes.
@@ -41,7 +44,9 @@ pub fn short_consensus_ms(conf: &Conf, remaining: usize) -> u64 {
 }
 
 /// What makes a failure certain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "FailureEvidence")]
 pub enum Evidence {
     /// The node is silent, and its fence devices have changed from "on" to "off".
     PowerOff,
@@ -50,7 +55,8 @@ pub enum Evidence {
 }
 
 /// How a failure was detected before corosync's timeouts. An event `node-lost` without it follows those timeouts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EarlyDetection")]
 pub struct Detection {
     pub evidence: Evidence,
     /// Time from the failure to the event.
@@ -73,14 +79,6 @@ impl Detection {
                 ms
             ),
         }
-    }
-
-    /// Reads it from the text of an event. The text carries it so that earlier consoles can show and store it.
-    pub fn of(text: &Text) -> Option<Self> {
-        let sentence = text.sentence()?;
-        let after_ms = sentence.args.get("ms")?.to_string().parse().ok()?;
-        let all = [Evidence::PowerOff, Evidence::CorosyncDied].map(|evidence| Self { evidence, after_ms });
-        all.into_iter().find(|detection| detection.sentence(&NodeName(String::new())).id == sentence.id)
     }
 }
 
@@ -129,14 +127,5 @@ mod tests {
         assert_eq!(port(""), Some(5404));
         assert_eq!(port("<totem><interface ringnumber='1' mcastport='5404'/></totem>"), Some(5403));
         assert_eq!(port("<cman port='1'/>"), None);
-    }
-
-    #[test]
-    fn detection_is_read_back_from_its_event() {
-        for evidence in [Evidence::PowerOff, Evidence::CorosyncDied] {
-            let detection = Detection { evidence, after_ms: 312 };
-            assert_eq!(Detection::of(&detection.sentence(&"a".into()).into()), Some(detection));
-        }
-        assert_eq!(Detection::of(&"a stopped responding".into()), None);
     }
 }

@@ -35,7 +35,7 @@ pub fn is_lack(text: &Text) -> bool {
         Prerequisite::Folder { name: String::new(), mountpoint: None },
         Prerequisite::Application { project: String::new() },
     ];
-    text.sentence().is_some_and(|said| kinds.iter().any(|kind| kind.sentence(&"".into()).id == said.id))
+    text.sentence().is_some_and(|said| kinds.iter().any(|kind| said.has_form_of(&kind.sentence(&"".into()))))
 }
 
 /// The first one that the node lacks.

@@ -3,7 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{ServiceName, Time};
+use super::legacy_texts;
+use crate::ids::{NodeName, ServiceName, Time};
 use crate::sentence;
 use crate::sentence::{Sentence, Value};
 
@@ -20,6 +21,32 @@ pub struct Alarm {
     /// The affected service, if the alarm concerns only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceName>,
+    /// Members before release 0.6.0 send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic: Option<AlarmTopic>,
+}
+
+/// What an alarm is about, where its kind does not say enough.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "type", rename_all = "kebab-case")]
+pub enum AlarmTopic {
+    /// A fence method of the node.
+    FenceMethod { method: String },
+    /// The watchdog of the node cannot be armed.
+    Watchdog,
+    /// A topic of a later release.
+    #[serde(other)]
+    Other,
+}
+
+/// The command that repairs the fault of an alarm.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AlarmRepair<'a> {
+    /// Introduces the command.
+    pub advice: &'a Sentence,
+    pub command: &'a str,
+    /// Where to run it. `None`: on any node.
+    pub host: Option<NodeName>,
 }
 
 /// The kind of an alarm.
@@ -76,7 +103,23 @@ pub enum AlarmKind {
 impl Alarm {
     /// An alarm that concerns the whole node.
     pub fn new(kind: AlarmKind, cause: Sentence, remedy: Sentence, since: Time) -> Self {
-        Self { kind, cause, remedy, since, service: None }
+        Self { kind, cause, remedy, since, service: None, topic: None }
+    }
+
+    #[must_use]
+    pub fn about(self, topic: AlarmTopic) -> Self {
+        Self { topic: Some(topic), ..self }
+    }
+
+    /// Its topic, also if an earlier release has raised it.
+    pub fn topic(&self) -> Option<AlarmTopic> {
+        match self.kind {
+            _ if self.topic.is_some() => self.topic.clone(),
+            AlarmKind::FenceMethod => {
+                Some(AlarmTopic::FenceMethod { method: legacy_texts::doubted_method(&self.cause)? })
+            }
+            _ => legacy_texts::is_about_watchdog(&self.cause).then_some(AlarmTopic::Watchdog),
+        }
     }
 
     /// A remedy that ends with the command that repairs the fault. `advice` introduces it, and names the node to run it
@@ -86,9 +129,12 @@ impl Alarm {
     }
 
     /// The parts of [`Alarm::remedy_with`].
-    pub fn repair(&self) -> Option<(&Sentence, &str)> {
+    pub fn repair(&self) -> Option<AlarmRepair<'_>> {
         match (self.remedy.args.get("advice")?, self.remedy.args.get("command")?) {
-            (Value::Sentence(advice), Value::Text(command)) => Some((advice, command)),
+            (Value::Sentence(advice), Value::Text(command)) => {
+                let host = advice.args.get("host").map(|host| NodeName(host.to_string()));
+                Some(AlarmRepair { advice, command, host })
+            }
             _ => None,
         }
     }

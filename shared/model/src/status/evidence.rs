@@ -43,6 +43,9 @@ pub struct Hazard {
     /// That of its cause in the diagnosis.
     pub code: String,
     pub node: NodeName,
+    /// The unit or path that it is about, or else empty. Members before release 0.6.0 send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object: Option<String>,
     pub problem: Text,
     pub advice: Text,
 }
@@ -147,9 +150,10 @@ impl NodeTrial {
 
 impl Hazard {
     pub fn check(&self) -> CheckResult {
-        let Self { code, node, problem, advice } = self;
-        let thing = problem.sentence().and_then(|it| it.args.get("unit").or(it.args.get("path")));
-        let subject = format!("{code}/{node}{}", thing.map(|thing| format!("/{thing}")).unwrap_or_default());
+        let Self { code, node, object, problem, advice } = self;
+        let object = object.clone().or_else(|| super::legacy_texts::object_of_hazard(problem)).unwrap_or_default();
+        // An accepted risk is stored under this name.
+        let subject = if object.is_empty() { format!("{code}/{node}") } else { format!("{code}/{node}/{object}") };
         CheckResult { subject, advice: Some(advice.clone()), ..CheckResult::new(CheckCode::named(code), node, problem) }
     }
 }

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::fact_details::FactDetail;
 use super::{AddressReason, DatabaseReason, FenceConfirmationKind, MoreTargets};
 use crate::agents::footprint::ServiceConflict;
 use crate::ids::{ConfVersion, NodeName, ResourceName, ServiceName, Time};
@@ -21,6 +22,9 @@ pub struct Fact {
     #[serde(flatten)]
     pub text: Text,
     pub reason: Option<Reason>,
+    /// Members before release 0.6.0 send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<FactDetail>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
@@ -308,6 +312,19 @@ impl Reason {
     /// Whether both sides of a split may have run the service.
     pub fn is_split_brain(&self) -> bool {
         matches!(self, Self::ClaimedBy { split_brain: true, .. })
+    }
+
+    /// Whether an operator or cluster.conf wants the service to be down.
+    pub fn is_intended(&self) -> bool {
+        match self {
+            Self::Placed { because, .. } => because.is_intended(),
+            _ => matches!(self, Self::Requested { .. } | Self::Removed | Self::NoAutostart | Self::KeptDisabled),
+        }
+    }
+
+    /// Whether the service was deleted.
+    pub fn is_removal(&self) -> bool {
+        matches!(self, Self::Removed)
     }
 
     /// The reason as an English clause that can follow "because".

@@ -7,9 +7,11 @@ mod checks;
 mod client_checks;
 mod databases;
 mod evidence;
+mod fact_details;
 mod facts;
 pub mod failure_watch;
 mod fencing;
+pub mod legacy_texts;
 mod prerequisites;
 mod requests;
 pub mod risks;
@@ -28,7 +30,7 @@ use crate::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, ServiceName,
 use crate::sentence;
 use crate::sentence::Sentence;
 
-pub use alarms::{Alarm, AlarmKind};
+pub use alarms::{Alarm, AlarmKind, AlarmRepair, AlarmTopic};
 pub use backups::{BackupFailure, BackupStatus, OpenRestore, RestorablePeriod, RestoreTest, StoredBackup};
 pub use checks::{CheckCode, CheckResult, CheckRow, CheckSeverity, CheckState, Prober, trial_key};
 pub use client_checks::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
@@ -40,6 +42,7 @@ pub use evidence::{
     ClusterEvidence, FenceEvidence, FenceState, Hazard, LastServed, NodeTrial, ServiceEvidence, UNSERVED_LIMIT_MS,
     failed_trial,
 };
+pub use fact_details::{FactDetail, LossDetail};
 pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};
 pub use fencing::{
     FENCE_PROOF_LIFE_MS, FenceAttempt, FenceConfirmationKind, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict,
@@ -164,9 +167,8 @@ pub struct NodeStatus {
 impl NodeStatus {
     /// The alarm about one of its fence methods.
     pub fn fence_alarm(&self, method: &str) -> Option<&Alarm> {
-        let is_of_method =
-            |alarm: &&Alarm| alarm.cause.args.get("method").is_some_and(|name| name.to_string() == method);
-        self.alarms.iter().filter(|alarm| alarm.kind == AlarmKind::FenceMethod).find(is_of_method)
+        let topic = Some(AlarmTopic::FenceMethod { method: method.to_owned() });
+        self.alarms.iter().find(|alarm| alarm.topic() == topic)
     }
 }
 

@@ -54,8 +54,9 @@ fn with_advice(error: Failure, advice: Sentence) -> Failure {
 }
 
 fn not_ready(view: &View, service: &ServiceName) -> Option<Sentence> {
-    let (mut alarms, model) = (view.live()?.nodes.iter().flat_map(|node| &node.alarms), not_ready_text("", "", ""));
-    alarms.find(|it| it.service.as_ref() == Some(service) && it.cause.id == model.id).map(|it| it.cause.clone())
+    let mut alarms = view.live()?.nodes.iter().flat_map(|node| &node.alarms);
+    let model = not_ready_text("", "", "");
+    alarms.find(|it| it.service.as_ref() == Some(service) && it.cause.has_form_of(&model)).map(|it| it.cause.clone())
 }
 
 /// Like `Start::run`, but waits for containers that migrate their data.

@@ -15,8 +15,7 @@ use model::ids::{NodeName, Time};
 use model::placement::why::{Assumption, Prediction};
 use model::rhel6_text::ServiceState;
 use model::sentence;
-use model::sentence::Sentence;
-use model::status::{ClientCheckState, ClusterStatus, Membership, NodeStatus, ReadyState, ServiceStatus};
+use model::status::{ClientCheckState, ClusterStatus, FactDetail, Membership, NodeStatus, ReadyState, ServiceStatus};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -80,13 +79,16 @@ pub struct Event {
     /// The name of a `FactKind`.
     pub kind: String,
     pub subject: String,
-    /// The node that its sentence names.
+    /// The node on which its service has started.
     pub node: Option<NodeName>,
 }
 
 impl Event {
-    pub fn new(at: i64, kind: String, subject: String, sentence: Option<&Sentence>) -> Self {
-        let node = sentence.and_then(|sentence| sentence.args.get("node")).map(|node| NodeName(node.to_string()));
+    pub fn new(at: i64, kind: String, subject: String, detail: Option<FactDetail>) -> Self {
+        let node = match detail {
+            Some(FactDetail::Running { node }) => Some(node),
+            _ => None,
+        };
         Self { at, kind, subject, node }
     }
 }

@@ -375,6 +375,7 @@ impl World {
             kind,
             text: "".into(),
             reason: None,
+            detail: None,
         };
         let (mut steps, mut changes) = (Vec::new(), Vec::new());
         match assumption {

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use model::ids::{NodeName, RequestId, Time};
+use model::ids::{NodeName, RequestId};
 use model::sentence;
 use model::sentence::Text;
-use model::status::{Command, Failure, Outcome, Refusal, Request};
+use model::status::{Command, Outcome, Refusal, Request, legacy_texts};
 use tokio::sync::oneshot;
 
 use crate::app::{App, AppError, Principal};
@@ -43,28 +43,11 @@ fn result(command: &Command, outcome: &Outcome) -> (RequestState, Text) {
         text = sentence!("{result}; running on {owner}", result = text, owner).into();
     }
     if !outcome.text.is_empty() && outcome.text != outcome.code.text() {
-        let detail = failure_in(&outcome.text).map_or_else(|| Text::from(&outcome.text), |it| it.with_node().into());
+        let detail = legacy_texts::failure_of_outcome(&outcome.text)
+            .map_or_else(|| Text::from(&outcome.text), |it| it.with_node().into());
         text = sentence!("{subject}: {detail}", subject = text, detail).into();
     }
     (state, text)
-}
-
-/// The failure of which `Failure::with_node` gives this text. Members of all releases send a result as finished text.
-fn failure_in(text: &str) -> Option<Failure> {
-    let (operation, rest) = text.split_once(" on ")?;
-    let (kind, rest) = rest.split_once(" \"")?;
-    let (name, rest) = rest.split_once("\" ")?;
-    let (end, rest) = rest.split_once(" on ")?;
-    let (node, output) = rest.split_once(": ").unwrap_or((rest, ""));
-    let failure = Failure {
-        at: Time(0),
-        node: node.into(),
-        resource: format!("{kind}:{name}").as_str().into(),
-        operation: operation.to_owned(),
-        code: end.split(' ').nth(1).and_then(|code| code.parse().ok()),
-        output: output.to_owned(),
-    };
-    (failure.with_node().text() == text).then_some(failure)
 }
 
 impl App {

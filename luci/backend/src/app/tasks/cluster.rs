@@ -164,7 +164,7 @@ impl procedures::Cluster for ClusterClient<'_> {
             let new = (self.last_event().await? - after + 100).clamp(1, EVENTS_MAX);
             let stored = self.app.repo.events(self.managed()?.id, &EventFilter::default(), new).await?;
             let events = stored.into_iter().rev().filter(|event| event.id > after);
-            Ok(events.map(|it| Event::new(it.at, it.kind, it.subject, it.data.sentence.as_ref())).collect())
+            Ok(events.map(|it| Event::new(it.at, it.kind.clone(), it.subject.clone(), it.detail())).collect())
         })
     }
 

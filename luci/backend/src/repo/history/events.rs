@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::conf::cluster::corosync::detection_ms;
 use model::conf::types::Conf;
 use model::sentence::{Sentence, Text};
-use model::status::{AddressReason, Fact, FactSeverity, Reason, Subject};
+use model::status::{AddressReason, Fact, FactDetail, FactSeverity, Reason, Subject, legacy_texts};
 
 use crate::ids::ClusterId;
 use crate::repo::db::Row;
@@ -61,6 +61,26 @@ impl Event {
         matches!(self.data.because, Some(Reason::WithoutFencing { why: AddressReason::Yielded, .. }))
     }
 
+    /// Also for the event of an earlier release.
+    pub fn detail(&self) -> Option<FactDetail> {
+        self.data.detail.clone().or_else(|| {
+            let kind = serde_json::from_value(self.kind.as_str().into()).ok()?;
+            legacy_texts::fact_detail(kind, &self.said())
+        })
+    }
+
+    /// Whether an operator or cluster.conf wants its service to be down.
+    pub fn is_intended(&self) -> bool {
+        let of_text = || self.reason.as_deref().is_some_and(legacy_texts::is_intended);
+        self.data.because.as_ref().map_or_else(of_text, Reason::is_intended)
+    }
+
+    /// Whether its service was deleted.
+    pub fn is_of_removal(&self) -> bool {
+        let of_text = || self.reason.as_deref().is_some_and(legacy_texts::is_removal);
+        self.data.because.as_ref().map_or_else(of_text, Reason::is_removal)
+    }
+
     pub fn because(&self) -> Option<Text> {
         let sentence = self.data.because.as_ref().map(Reason::sentence);
         Some(Text::new(self.reason.clone()?, sentence))
@@ -74,6 +94,8 @@ pub struct EventData {
     pub sentence: Option<Sentence>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub because: Option<Reason>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<FactDetail>,
     /// Of a lost node: the timeouts that were configured at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timing: Option<Timing>,
@@ -297,6 +319,7 @@ impl Repo {
             let data = EventData {
                 sentence: fact.text.sentence().cloned(),
                 because: fact.reason.clone(),
+                detail: fact.detail.clone(),
                 ..EventData::default()
             };
             let (id,): (i64,) = self
@@ -434,6 +457,7 @@ mod tests {
             kind: FactKind::ServiceStarted,
             text: format!("Übersicht {}", at / 3_600_000).into(),
             reason: None,
+            detail: None,
         }
     }
 

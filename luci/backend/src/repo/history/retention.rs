@@ -122,6 +122,7 @@ mod tests {
             kind: FactKind::NodeLeft,
             text: "node1 left".into(),
             reason: None,
+            detail: None,
         };
         let facts: Vec<Fact> = (0..2_500).map(fact).collect();
         repo.store_facts(cluster, &facts, &mut ReceivedEvents::default()).await.expect("stored");

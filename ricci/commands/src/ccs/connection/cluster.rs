@@ -10,7 +10,7 @@ use management::health::{Observation, Records, health};
 use management::wire::api::ProblemCode;
 use model::conf::load_view;
 use model::ids::{NodeName, Time};
-use model::status::{ClusterStatus, Phase, StreamItem, Subject};
+use model::status::{ClusterStatus, Phase, StreamItem, Subject, legacy_texts};
 use procedures::{BoxFuture, Cluster, Event, Failure, Result, View};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -218,7 +218,8 @@ impl Nodes {
                     _ => continue,
                 };
                 let kind = serde_json::json!(fact.kind).as_str().unwrap_or_default().to_owned();
-                let event = Event::new(fact.at.0.cast_signed(), kind, subject, fact.text.sentence());
+                let detail = fact.detail.clone().or_else(|| legacy_texts::fact_detail(fact.kind, &fact.text));
+                let event = Event::new(fact.at.0.cast_signed(), kind, subject, detail);
                 if !known.contains(&event) {
                     known.push(event);
                 }

@@ -150,7 +150,11 @@ impl NodeConnection {
             Ok(_) => Ok(()),
             Err(error) if error.code() == Some(ProblemCode::PairingRefused) => {
                 let why = self.fault(&error).text;
-                Err(CcsError::new(format!("Unable to authenticate with ricci node, please check password. ({why})")))
+                let text = format!("Unable to authenticate with ricci node, please check password. ({why})");
+                Err(CcsError {
+                    is_wrong_password: matches!(request, PairRequest::Password { .. }),
+                    ..CcsError::new(text)
+                })
             }
             Err(error) => Err(self.fault(&error)),
         }

@@ -303,9 +303,17 @@ fn run_drill(options: &Options, host: NodeConnection, words: &[String]) -> Resul
         warn_of_trials(&nodes, &plan)?;
         return Ok("Nothing was changed.\n".to_owned());
     }
-    admit(&nodes, &plan).map_err(|fault| match fault.text.contains(" is untested on ") {
-        true => CcsError::new(format!("{}\nTest it with --runfencetest NODE powercycle, or add -i.", fault.text)),
-        false => fault,
-    })?;
+    admit(&nodes, &plan).map_err(|fault| with_fence_test_hint(&nodes, fault))?;
     start(options, &nodes, plan, None)
+}
+
+/// Adds the way out if a drill was refused because fencing is untested.
+fn with_fence_test_hint(nodes: &Nodes, fault: CcsError) -> CcsError {
+    let problems = block_on(async { Ok(nodes.view().await.problems) }).unwrap_or_default();
+    let mut untested = problems.iter().filter(|it| it.kind == management::health::ProblemKind::FencingUntested);
+    if untested.any(|problem| fault.text.contains(problem.summary.as_str())) {
+        CcsError::new(format!("{}\nTest it with --runfencetest NODE powercycle, or add -i.", fault.text))
+    } else {
+        fault
+    }
 }

@@ -160,7 +160,7 @@ pub(in crate::ccs) fn connect(
                 problems.extend(unsuitable(node, &report, name, &found));
                 found.push((remote, report));
             }
-            Err(fault) if fault.text.contains("password of the user ricci") => {
+            Err(fault) if fault.is_wrong_password => {
                 problems.push(format!("{} To set it, run on {node}: passwd ricci", fault.text));
             }
             Err(fault) if fault.text.contains(node.as_str()) => problems.push(fault.text),

@@ -9,7 +9,7 @@ use model::conf::cluster::corosync::consensus_ms;
 use model::detection::fast_detection::{self, Detection, Evidence};
 use model::ids::{NodeId, NodeName};
 use model::sentence;
-use model::status::{Fact, FactKind, Subject};
+use model::status::{Fact, FactDetail, FactKind, LossDetail, Subject};
 use node::corosync::forced_gather::{self, ForcedGather, GatherOutcome};
 use node::corosync::{LastToken, query};
 use tokio::sync::oneshot;
@@ -277,15 +277,19 @@ impl Driver {
     /// Adds to the event of a loss how the failure was detected, and whether an operator has caused it.
     pub(super) fn explain_loss(&self, fact: &mut Fact) {
         let (FactKind::NodeLost, Subject::Node(name)) = (fact.kind, &fact.subject) else { return };
+        let mut detail = LossDetail::default();
         if let Some(failure) = self.certain_failure().filter(|failure| self.name_of(failure.node) == *name) {
             let detection = Detection { evidence: failure.evidence, after_ms: fact.at.since_ms(failure.at) };
             fact.text = detection.sentence(name).into();
+            detail.detection = Some(detection);
         }
         let mut by_hand = self.engine.replicated().into_iter().flat_map(|state| &state.by_hand);
         if let Some((_, by)) = by_hand.find(|(victim, _)| self.name_of(**victim) == *name) {
             fact.text =
                 sentence!("{loss} (fence_node was run on {by})", loss = fact.text, by = self.name_of(*by)).into();
+            detail.by_hand = true;
         }
+        fact.detail = Some(FactDetail::NodeLoss(detail));
     }
 
     pub(super) fn name_of(&self, id: NodeId) -> NodeName {

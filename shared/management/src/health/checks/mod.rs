@@ -14,7 +14,7 @@ use crate::wire::api::{FileSystem, NodeHealth, NodeLink, NodeReport};
 use model::conf::finding;
 use model::ids::NodeName;
 use model::sentence;
-use model::sentence::{Sentence, Text};
+use model::sentence::{Sentence, Text, Value};
 
 pub use crate::wire::api::CLOCK_APART_MS;
 pub use crate::wire::severity::Severity;
@@ -217,6 +217,14 @@ fn check_fencing(facts: &Facts) -> Vec<Finding> {
 /// The findings about fence devices alone, which are queried more often than the rest.
 pub fn evaluate_devices(queries: &[DeviceQuery]) -> Vec<Finding> {
     queries.iter().filter_map(check_device).collect()
+}
+
+/// The fence device that the advice of a scheduled check blames. Stored findings name it nowhere else.
+pub fn device_in_advice(advice: &Text) -> Option<&str> {
+    match advice.sentence()?.args.get("device")? {
+        Value::Text(device) => Some(device),
+        Value::Sentence(_) => None,
+    }
 }
 
 fn check_device(DeviceQuery { node, place, device, answer }: &DeviceQuery) -> Option<Finding> {

@@ -42,7 +42,7 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
         .flat_map(|it| &it.hazards)
         .filter(|it| [NO_HEARTBEATS, SLOW_FENCE_DEVICE].contains(&it.code.as_str()))
     {
-        let Hazard { code, node, problem, advice } = hazard.clone();
+        let Hazard { code, node, problem, advice, .. } = hazard.clone();
         causes.push(Cause { code, node: Some(node), service: None, problem, advice, command: None, run_on: None });
     }
     causes
@@ -50,19 +50,37 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
 
 /// The causes that rgmanager adds to the status. It gathers only the facts that they need.
 pub fn hazards(members: &[(NodeName, &NodeFacts)]) -> Vec<Hazard> {
-    let lacks = members.iter().flat_map(|(node, facts)| facts.lacks.iter().filter_map(move |lack| of_lack(node, lack)));
-    let hazard = |Cause { code, node, problem, advice, command, .. }: Cause| {
-        let whole = command.map(|command| Text::from(sentence!("{advice} {command}", advice, command)));
-        Some(Hazard { code, node: node?, problem, advice: whole.unwrap_or(advice) })
-    };
-    lacks.chain(packet_sizes(members)).chain(not_enabled(members)).filter_map(hazard).collect()
+    let lacks = members.iter().flat_map(|(node, facts)| facts.lacks.iter().map(move |lack| (node, lack)));
+    let of_lacks = lacks.filter_map(|(node, lack)| hazard(of_lack(node, lack)?, object_of(lack)));
+    let others = packet_sizes(members).into_iter().chain(not_enabled(members));
+    of_lacks.chain(others.filter_map(|cause| hazard(cause, ""))).collect()
+}
+
+fn hazard(Cause { code, node, problem, advice, command, .. }: Cause, object: &str) -> Option<Hazard> {
+    let whole = command.map(|command| Text::from(sentence!("{advice} {command}", advice, command)));
+    Some(Hazard { code, node: node?, object: Some(object.to_owned()), problem, advice: whole.unwrap_or(advice) })
+}
+
+/// It is part of the key of an accepted risk, so it must stay as it is.
+fn object_of(lack: &ProgramProblem) -> &str {
+    match lack.fault {
+        ProgramFault::Enabled { .. } | ProgramFault::InFstab { .. } => &lack.name,
+        ProgramFault::Masked if lack.service.is_none() => &lack.name,
+        _ => "",
+    }
 }
 
 /// `node` watches `other`, a member whose release sends heartbeats.
 pub fn no_heartbeats(node: &NodeName, other: &NodeName, port: u16) -> Hazard {
     let problem = sentence!("{node} receives no heartbeats from {other}, so a failover takes longer.", node, other);
     let advice = sentence!("Allow UDP port {port} from {other} to {node} in all firewalls.", port, other, node);
-    Hazard { code: NO_HEARTBEATS.to_owned(), node: node.clone(), problem: problem.into(), advice: advice.into() }
+    Hazard {
+        code: NO_HEARTBEATS.to_owned(),
+        node: node.clone(),
+        object: Some(String::new()),
+        problem: problem.into(),
+        advice: advice.into(),
+    }
 }
 
 /// Different MTUs explain lost packets. Otherwise the node that is part of most losses stands for them.

@@ -93,9 +93,9 @@ impl Cause {
             _ => "alarm",
         };
         let mut cause = Self::of_node(code, node, alarm.cause.clone()).advise(alarm.remedy.clone());
-        if let Some((advice, command)) = alarm.repair() {
-            cause = cause.run(command.to_owned()).advise(advice.clone());
-            cause.run_on = advice.args.get("host").map(|host| NodeName(host.to_string()));
+        if let Some(repair) = alarm.repair() {
+            cause = cause.run(repair.command.to_owned()).advise(repair.advice.clone());
+            cause.run_on = repair.host;
         }
         Self { service: alarm.service.clone(), ..cause }
     }

@@ -1,0 +1,39 @@
+//! What programs evaluate of an event. Its text is only for people, and can be reworded.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::detection::fast_detection::Detection;
+use crate::ids::NodeName;
+use crate::rhel6_text::ServiceState;
+
+/// What the kind, the subject and the reason of an event do not say.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "type", rename_all = "kebab-case")]
+pub enum FactDetail {
+    /// The service runs on this node.
+    Running { node: NodeName },
+    /// The service was taken from a failed node, and is in this state now.
+    OwnerLost { node: NodeName, state: ServiceState },
+    /// A resource has failed, and its node has found the cause.
+    Failure { cause: String },
+    /// The request that was accepted.
+    Request { verb: String },
+    /// How the loss of a node was noticed.
+    NodeLoss(LossDetail),
+    /// A detail of a later release.
+    #[serde(other)]
+    Other,
+}
+
+/// The default is a failure that corosync has noticed by its timeouts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct LossDetail {
+    /// Set if the failure was certain before these timeouts.
+    pub detection: Option<Detection>,
+    /// An operator has run `fence_node`.
+    pub by_hand: bool,
+    /// Set if luci has missed the failure: the time since it last saw the node running.
+    pub unseen_ms: Option<u64>,
+}
