@@ -44,9 +44,11 @@ pub async fn move_before(repo: &Repo, state_dir: &Path, before: i64) -> anyhow::
             last = last.id,
             until = clock::text(last.at)
         );
-        let (first_id, last_id) = (first.id, last.id);
+        let first_id = first.id;
+        let last_id = last.id;
         moved += entries.len();
-        let (folder, file_name) = (state_dir.join(FOLDER), name.clone());
+        let folder = state_dir.join(FOLDER);
+        let file_name = name.clone();
         let written = tokio::task::spawn_blocking(move || write(&folder, &file_name, &entries)).await?;
         let sha256 = written.with_context(|| format!("writing {}", state_dir.join(FOLDER).join(&name).display()))?;
         let entry = NewAudit {

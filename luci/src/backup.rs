@@ -54,7 +54,8 @@ pub async fn backup(store: impl Into<Store>, target: &Path) -> anyhow::Result<Ve
     if inside.next().is_some() {
         bail!("{} is not empty; use a new directory for each backup", target.display());
     }
-    let (repo, database) = (open_repo(&store).await?, target.join(DATABASE));
+    let repo = open_repo(&store).await?;
+    let database = target.join(DATABASE);
     let copied = async {
         create_private(&database)?;
         Ok::<_, anyhow::Error>(repo.copy_to(&database).await?)
@@ -169,7 +170,8 @@ fn set_aside(state_dir: &Path) -> anyhow::Result<Option<PathBuf>> {
     make_folder(&aside)?;
     give_to_owner_of(state_dir, &aside)?;
     for name in present {
-        let (from, to) = (state_dir.join(name), aside.join(name));
+        let from = state_dir.join(name);
+        let to = aside.join(name);
         fs::rename(&from, &to).with_context(|| format!("moving {} to {}", from.display(), to.display()))?;
     }
     Ok(Some(aside))

@@ -51,9 +51,12 @@ pub async fn serve(store: Store, serving: ServeOptions) -> anyhow::Result<()> {
     if let Some(service) = pam_service.filter(|service| !service.is_empty()) {
         app.log_in_by_pam(&service);
     }
-    (app.keep_days, app.keep_audit_days, app.proxies) = (keep_days, keep_audit_days, trusted_proxies);
+    app.keep_days = keep_days;
+    app.keep_audit_days = keep_audit_days;
+    app.proxies = trusted_proxies;
     let identity = tls::load_or_make(state_dir, "server", &host_name, Purpose::Server)?;
-    (app.check_hour, app.certificate) = (check_hour, Some(Arc::clone(&identity.files)));
+    app.check_hour = check_hour;
+    app.certificate = Some(Arc::clone(&identity.files));
     let listener = TcpListener::bind(listen).with_context(|| format!("listening on {listen}"))?;
     listener.set_nonblocking(true)?;
     let port = listener.local_addr()?.port();

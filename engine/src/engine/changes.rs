@@ -12,7 +12,8 @@ use crate::policy::agenda::ServiceQueue;
 impl Engine {
     /// The services that have changed since the last event; `None`: the change affects all services.
     pub(crate) fn take_changes(&mut self) -> Option<BTreeSet<ServiceName>> {
-        let (quorum, reachability) = (self.quorum_here(), self.connectivity.members.revision());
+        let quorum = self.quorum_here();
+        let reachability = self.connectivity.members.revision();
         let Some(joined) = &mut self.joined else {
             self.conditions = None;
             return None;

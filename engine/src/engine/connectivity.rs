@@ -38,7 +38,8 @@ impl Engine {
         if self.connectivity.sent.as_ref().is_some_and(is_sent) {
             return;
         }
-        let (targets, changed) = (self.connectivity.own.clone(), self.connectivity.changed());
+        let targets = self.connectivity.own.clone();
+        let changed = self.connectivity.changed();
         self.connectivity.sent = Some((self.view_tag, targets.clone()));
         out.multicast(Message::Sees { at: now, incarnation: self.incarnation, targets, changed });
     }

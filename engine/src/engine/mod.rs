@@ -470,7 +470,8 @@ impl Engine {
         let intents = (state.intents_changed != intents_before && !state.is_alone).then(|| state.intents(conf));
         if has_switched {
             let reload_corosync = state.coordinator() == Some(self.me);
-            let (text, conf) = (state.conf.clone(), Arc::clone(conf));
+            let text = state.conf.clone();
+            let conf = Arc::clone(conf);
             self.bring_conf_into_force(text, conf, reload_corosync, out);
         }
         self.give_out(folded, out);

@@ -150,7 +150,8 @@ impl Engine {
         origin: String,
         out: &mut EngineOutput,
     ) {
-        let (mut taken, mut lacking) = (false, None);
+        let mut taken = false;
+        let mut lacking = None;
         let compiled = model::conf::load_view(&conf.text).filter(|_| model::conf::digest(&conf.text) == conf.digest);
         // A node may have been cut off since the request. With older releases, a version that a member brings along
         // may be in use on that node, and is not dropped.
@@ -181,12 +182,14 @@ impl Engine {
         } else if joined.state.members.get(&self.me).is_some_and(|member| member.has_state) && self.is_quorate() {
             let origin = format!("{} has a newer cluster.conf", self.name_of(self.me));
             let next = joined.state.accept(&joined.conf, &newer.text);
-            let (conf, name) = (newer.clone(), self.name_of(self.me));
+            let conf = newer.clone();
+            let name = self.name_of(self.me);
             if joined.state.supports(Feature::InterruptedOffers)
                 && let Some((why, _)) = next.as_ref().ok().and_then(|next| self.outlasts_wait(next))
             {
                 self.is_newer_deferred = true;
-                let (version, node) = (conf.version, &name);
+                let version = conf.version;
+                let node = &name;
                 let text = sentence!("cluster.conf version {version} from {node} waits: {why}", version, node, why);
                 return self.publish(now, out, Subject::Node(name), FactKind::ConfRefused, text);
             }

@@ -108,8 +108,8 @@ impl ReplicatedState {
         self.forget_left_servers(|name, server| {
             conf.service(name).into_iter().flat_map(start_order).flat_map(held).any(|thing| thing == *server)
         });
-        let (knows_servers, shared) =
-            (self.supports(Feature::LeftoverServers), LazyCell::new(|| shared_things(before)));
+        let knows_servers = self.supports(Feature::LeftoverServers);
+        let shared = LazyCell::new(|| shared_things(before));
         for service in &before.services {
             let now = conf.service(&service.name);
             let has_owner = self.services.get(&service.name).is_some_and(|record| record.owner.is_some());

@@ -163,9 +163,13 @@ impl ReplicatedState {
         roster.acknowledgers = &view.first_acknowledgers(on) - &roster.doubtful;
         roster.guarantors = roster.acknowledgers.iter().copied().chain([on]).collect();
         roster.is_synchronous = view.database.mode != ReplicationMode::Async;
-        (roster.primary, roster.term, roster.timeline) = (on, roster.term.saturating_add(1), None);
+        roster.primary = on;
+        roster.term = roster.term.saturating_add(1);
+        roster.timeline = None;
         self.change_database((at, conf, name), folded, |replication, step| {
-            let (database, node, term) = (&replication.name, step.name_of(on), roster.term);
+            let database = &replication.name;
+            let node = step.name_of(on);
+            let term = roster.term;
             let (severity, text) = if is_forced {
                 let text = sentence!("Promoting {node} in database {database}; commits may be lost", node, database);
                 (FactSeverity::Warning, text)
@@ -193,7 +197,8 @@ impl ReplicatedState {
         self.change_database(place, folded, |replication, step| {
             let Some(before) = replication.roster.clone() else { return };
             let RosterChange { guarantors, acknowledgers, is_synchronous, doubtful, .. } = change.clone();
-            let (database, node) = (&replication.name, step.name_of(before.primary));
+            let database = &replication.name;
+            let node = step.name_of(before.primary);
             if acknowledgers != before.acknowledgers {
                 let nodes = names(step.conf, acknowledgers.iter().copied());
                 let (severity, text) = match acknowledgers.is_empty() {
@@ -522,7 +527,8 @@ impl Replication {
         self.erasures.clear();
         self.vacancy = Some(PrimaryVacancy { first_data, ..PrimaryVacancy::default() });
         if first_data == Some(FirstData::Empty) {
-            let (database, node) = (&self.name, step.name_of(primary));
+            let database = &self.name;
+            let node = step.name_of(primary);
             let text = sentence!("Starting database {database} on {node} without its former data", database, node);
             step.fact(FactSeverity::Warning, FactKind::DatabaseChanged, text, None);
         }
@@ -570,7 +576,8 @@ impl Replication {
         let before = self.reports.get(&from).map(|report| &report.observation.condition);
         let condition = &report.observation.condition;
         if before != Some(condition) && !matches!(report.purpose, JobPurpose::Lead(_)) {
-            let (database, node) = (&self.name, step.name_of(from));
+            let database = &self.name;
+            let node = step.name_of(from);
             let told = match condition {
                 Condition::Failed(why) => Some((
                     FactSeverity::Error,
@@ -598,7 +605,8 @@ impl Replication {
         let was_stray = is_stray(self);
         self.reports.insert(from, report);
         if is_stray(self) && !was_stray {
-            let (name, node) = (&self.name, step.name_of(from));
+            let name = &self.name;
+            let node = step.name_of(from);
             let text =
                 sentence!("The copy of {name} on {node} was promoted or changed outside of the cluster", name, node);
             step.fact(FactSeverity::Warning, FactKind::DatabaseChanged, text, None);

@@ -124,7 +124,8 @@ impl ReplicatedState {
     pub(crate) fn fold_report(&mut self, conf: &Conf, from: NodeId, report: &Report, folded: &mut FoldEffects) {
         let is_current = self.members.get(&from).is_some_and(|member| member.incarnation == report.incarnation);
         let is_known = |id: NodeId| self.members.contains_key(&id) || self.lost.contains_key(&id);
-        let (stops_again, protocol) = (self.stops_failed_again(from), self.protocol());
+        let stops_again = self.stops_failed_again(from);
+        let protocol = self.protocol();
         let Some(mut record) = self.services.get_mut(&report.service) else { return };
         let step = &mut Step { at: report.at, conf, service: &report.service, protocol, folded };
         if let ReportOutcome::StopFailed { failure } = &report.outcome

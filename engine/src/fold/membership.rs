@@ -261,7 +261,8 @@ impl ReplicatedState {
     /// uses up the node that it was meant for, so the moves end.
     pub(crate) fn keep_newcomers(&mut self, conf: &Conf, name: &ServiceName) {
         let Some(record) = self.services.get(name).filter(|it| !it.moves.newcomers.is_empty()) else { return };
-        let (online, round) = (eligible_nodes(self), &record.round);
+        let online = eligible_nodes(self);
+        let round = &record.round;
         let is_left = |node: &NodeId| {
             ![round.prefer, record.last_owner].contains(&Some(*node))
                 && !round.tried.contains(node)
@@ -471,7 +472,8 @@ impl ReplicatedState {
             if at_work && !hello.claims.contains_key(service) && conf.service(service).is_some_and(can_migrate) {
                 // The virtual machine may have arrived after the last check of the daemon there: it is checked or
                 // stopped under a new epoch.
-                let (state, reason) = (record.state, record.reason.clone());
+                let state = record.state;
+                let reason = record.reason.clone();
                 record.enter(state, at, reason);
                 continue;
             }

@@ -205,14 +205,16 @@ impl ReplicatedState {
     /// Like `lacks_standby`, for `<replicated>`.
     fn lacks_replica(&self, conf: &Conf, name: &ServiceName) -> bool {
         let Some(service) = conf.service(name).filter(|service| service.promotes()) else { return false };
-        let (owner, load) = (self.services.get(name).and_then(|record| record.owner), Load::of(self, conf));
+        let owner = self.services.get(name).and_then(|record| record.owner);
+        let load = Load::of(self, conf);
         let takes_over = |node: NodeId| owner != Some(node) && load.veto(node, service).is_none();
         owner.is_some() && !eligible_nodes(self).into_iter().any(takes_over)
     }
 
     /// Like `lacks_standby`, for folders and images.
     fn lack_of_successor(&self, conf: &Conf, name: &ServiceName) -> Option<Sentence> {
-        let (service, owner) = (conf.service(name)?, self.services.get(name)?.owner?);
+        let service = conf.service(name)?;
+        let owner = self.services.get(name)?.owner?;
         unequipped(service, owner, &eligible_nodes(self), &Load::of(self, conf))
     }
 

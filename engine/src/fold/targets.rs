@@ -26,7 +26,8 @@ impl ReplicatedState {
         }
         let name = node_name(conf, from);
         for target in changed {
-            let (node, check) = (&name, &target.name);
+            let node = &name;
+            let check = &target.name;
             let (severity, text) = match (target.reached, target.weight) {
                 (true, None) => (FactSeverity::Info, sentence!("{node} reaches {target} again", node, target = check)),
                 (false, None) => {

@@ -21,7 +21,8 @@ impl ServiceView<'_> {
         load: &Load<'_>,
         now: Time,
     ) -> Option<(Decision, Reason)> {
-        let (reachability, rules) = (load.reachability()?, &self.conf.connectivity);
+        let reachability = load.reachability()?;
+        let rules = &self.conf.connectivity;
         let targets = self.conf.targets_of(service);
         let able =
             rules.moves_services && rules.max_moves > 0 && !targets.is_empty() && self.eligible_nodes.contains(&owner);
@@ -73,14 +74,16 @@ impl ServiceView<'_> {
             return false;
         }
         let Some(reachability) = load.reachability() else { return true };
-        let (targets, rules) = (self.conf.targets_of(service), &self.conf.connectivity);
+        let targets = self.conf.targets_of(service);
+        let rules = &self.conf.connectivity;
         if targets.is_empty() || !rules.moves_services {
             return true;
         }
         let no_fewer = |here: u32, there: u32| there >= here;
         let Some(since) = reachability.since(&targets, (owner, node), no_fewer) else { return false };
         // One move is kept in reserve in case the next node loses its targets, too.
-        let (moves, most) = (&self.record.moves.for_targets, (rules.max_moves as usize).saturating_sub(1).max(1));
+        let moves = &self.record.moves.for_targets;
+        let most = (rules.max_moves as usize).saturating_sub(1).max(1);
         let unrest = moves.len().checked_sub(most).and_then(|surplus| moves.get(surplus));
         let calm = unrest.map(|made| made.at.plus_ms(rules.window_ms)).unwrap_or_default();
         let due = since.plus_ms(rules.hold_ms).max(calm);

@@ -117,7 +117,8 @@ impl ServiceView<'_> {
 
     /// The nodes other than the owner that can run the service, best first.
     fn others(&self, service: &Service, load: &Load<'_>) -> impl Iterator<Item = NodeId> + use<> {
-        let (ranked, owner) = (rank(self.conf, service, self.record, self.eligible_nodes, load), self.record.owner);
+        let ranked = rank(self.conf, service, self.record, self.eligible_nodes, load);
+        let owner = self.record.owner;
         ranked.into_iter().map(|rank| rank.node).filter(move |node| Some(*node) != owner)
     }
 

@@ -44,7 +44,8 @@ pub(crate) fn evict(
             return None;
         }
         let name = load.only_other(node, &service.name)?;
-        let (other, runs) = (conf.service(name)?, state.services.get(name)?);
+        let other = conf.service(name)?;
+        let runs = state.services.get(name)?;
         let reason = Reason::Evicted { by: service.name.clone() };
         if other.exclusive <= service.exclusive || runs.frozen || runs.order.is_some() || needed.contains(name) {
             return None;

@@ -54,7 +54,8 @@ pub(crate) fn no_place(
     service: &Service,
     record: &ServiceRecord,
 ) -> Option<Reason> {
-    let (eligible_nodes, load) = (eligible_nodes(state), Load::of(state, conf));
+    let eligible_nodes = eligible_nodes(state);
+    let load = Load::of(state, conf);
     if eligible_nodes.iter().any(|node| load.veto(*node, service).is_none()) {
         return None;
     }

@@ -63,7 +63,8 @@ impl Queue<'_, '_> {
     /// Whether the service will start without outside help, and so will the services that it depends on.
     fn is_coming(&self, name: &ServiceName) -> bool {
         self.load.note_asked();
-        let (mut seen, mut left) = (BTreeSet::from([name]), vec![name]);
+        let mut seen = BTreeSet::from([name]);
+        let mut left = vec![name];
         while let Some(name) = left.pop() {
             let (Some(service), Some(record)) = (self.conf.service(name), self.state.services.get(name)) else {
                 return false;
@@ -78,7 +79,9 @@ impl Queue<'_, '_> {
     }
 
     fn is_on_its_way(&self, service: &Service, record: &ServiceRecord) -> bool {
-        let (state, conf, name) = (self.state, self.conf, &service.name);
+        let state = self.state;
+        let conf = self.conf;
+        let name = &service.name;
         if record.owner.is_some() {
             let returns = matches!(
                 record.stop.after,
@@ -147,8 +150,10 @@ impl Queue<'_, '_> {
     /// The node that a service needs for its start: the only one that can run it, or else the best one from which only
     /// services that give way to it exclude it.
     pub(crate) fn needed_node(&self, name: &ServiceName) -> Option<NodeId> {
-        let (state, conf) = (self.state, self.conf);
-        let (service, record) = (conf.service(name)?, state.services.get(name)?);
+        let state = self.state;
+        let conf = self.conf;
+        let service = conf.service(name)?;
+        let record = state.services.get(name)?;
         if !wants_start(service, record) || self.load.planned_on(name).is_some() {
             return None;
         }

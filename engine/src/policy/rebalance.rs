@@ -52,7 +52,8 @@ pub(crate) fn moves(state: &ReplicatedState, conf: &Conf, reachability: &Reachab
 impl<'a> Balance<'a> {
     /// A move that would restart other services or switch a database over is left to the operator.
     fn may_move(&self, service: &Service) -> bool {
-        let (conf, name) = (self.conf, &service.name);
+        let conf = self.conf;
+        let name = &service.name;
         let mut related = conf.apart_from(name, true).chain(conf.apart_from(name, false)).chain([name]);
         service.database.is_none()
             && service.exclusive == 0
@@ -62,7 +63,8 @@ impl<'a> Balance<'a> {
     }
 
     fn try_move(&mut self, service: &'a Service, evens_out: bool) -> Option<NodeId> {
-        let (state, conf) = (self.state, self.conf);
+        let state = self.state;
+        let conf = self.conf;
         let Position::Movable(owner) = state.position(conf, &service.name) else { return None };
         let partners = conf.partners(&service.name).filter(|it| state.stays_on(conf, &it.name) == Some(owner));
         let group: Vec<&Service> = partners.chain([service]).collect();

@@ -58,7 +58,8 @@ impl ServiceView<'_> {
     /// Partners follow a move from its preparation on, so it outlasts its cause. Otherwise each would in turn end its
     /// own preparation and follow that of the other.
     pub(super) fn finish_followed_move(&self, service: &Service, owner: NodeId, load: &Load<'_>) -> OptionalDecision {
-        let (state, conf) = (self.state, self.conf);
+        let state = self.state;
+        let conf = self.conf;
         let to = state.heading(conf, self.record).filter(|_| state.lost.is_empty() && !state.locked)?;
         let other = conf.partners(self.name).find(|it| state.position(conf, &it.name) == Position::Movable(owner))?;
         let reason = Reason::Together { service: other.name.clone() };
@@ -181,7 +182,9 @@ impl ServiceView<'_> {
     /// The service has failed to start beside its partners: moves the first of them to a node that is left to try. The
     /// others follow.
     pub(super) fn bring_partners(&self, service: &Service, load: &Load<'_>) -> OptionalDecision {
-        let (state, conf, round) = (self.state, self.conf, &self.record.round);
+        let state = self.state;
+        let conf = self.conf;
+        let round = &self.record.round;
         // After a failed move, all return instead.
         if round.tried.is_empty() || self.record.returns_to().is_some() || !state.supports(Feature::RecoveryMoves) {
             return None;

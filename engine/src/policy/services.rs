@@ -208,7 +208,8 @@ impl ServiceView<'_> {
 
     /// A request does not fall back to another node just because the daemon of its own node restarts.
     fn await_reload(&self, node: Option<NodeId>, now: Time) -> Option<Wait> {
-        let (order, node) = (self.record.order.as_ref()?, node?);
+        let order = self.record.order.as_ref()?;
+        let node = node?;
         let member = self.state.members.get(&node).filter(|member| !member.leaving && !member.goodbye)?;
         let until = order.since.max(self.record.last_transition.unwrap_or_default()).plus_ms(RESTART_GRACE_MS);
         let is_excluded = self.state.standby.contains(&node) || self.record.round.tried.contains(&node);
@@ -365,7 +366,8 @@ impl ServiceView<'_> {
             return None;
         }
         let to = self.conf.node(to).map(|node| node.id);
-        let (service_name, epoch) = (self.name.clone(), self.record.epoch);
+        let service_name = self.name.clone();
+        let epoch = self.record.epoch;
         let decision = match to {
             Some(to) if self.state.refuse_migration(self.conf, service, to).is_none() => {
                 Decision::Migrate { service: service_name, epoch, to }
@@ -561,7 +563,8 @@ impl ServiceView<'_> {
                 Criterion::NodeId => (Placement::LowestId, false, None),
             },
         };
-        let (name, because) = (node_name(self.conf, node), Box::new(because));
+        let name = node_name(self.conf, node);
+        let because = Box::new(because);
         let reason = Reason::Placed { node: name, because, placement, ready, targets };
         let decision = Decision::Start { service: self.name.clone(), epoch: self.record.epoch, on: node };
         NextStep::Do(decision, reason)

@@ -18,7 +18,8 @@ pub(crate) fn home(
     eligible_nodes: &[NodeId],
     load: &Load<'_>,
 ) -> Option<NodeId> {
-    let (home, owner) = (record.moves.home?, record.owner?);
+    let home = record.moves.home?;
+    let owner = record.owner?;
     let returns = home != owner && eligible_nodes.contains(&home) && eligible_nodes.contains(&owner);
     if !returns || load.veto(home, service).is_some() || obstacle(state, conf, &service.name, record).is_some() {
         return None;

@@ -24,7 +24,8 @@ pub fn forecast_adoption(adoption: &Adoption) -> Option<AdoptionForecast> {
     let conf = model::conf::load_view(&adoption.text)?;
     let mut cluster = Cluster::boot(&conf, adoption);
     cluster.settle();
-    let (now, engine) = (cluster.now, cluster.engines.values().next().filter(|it| it.replicated().is_some())?);
+    let now = cluster.now;
+    let engine = cluster.engines.values().next().filter(|it| it.replicated().is_some())?;
     let services = engine.status(now).services;
     let placement: Placement =
         services.iter().map(|it| (it.name.clone(), it.running_on().into_iter().cloned().collect())).collect();

@@ -113,7 +113,8 @@ impl DatabaseView<'_> {
             return Some(DatabaseMessage::Saved { roster, failed: None });
         }
         if replication.roster.is_none() && replication.term() == 0 {
-            let (conf_version, observation) = (self.conf.version, Condition::Empty.into());
+            let conf_version = self.conf.version;
+            let observation = Condition::Empty.into();
             let report = CopyReport { term: 0, conf_version, purpose: JobPurpose::Demote, observation };
             let is_due = self.involves(node) && !replication.reports.contains_key(&node);
             return is_due.then_some(DatabaseMessage::Copy(report));
@@ -145,7 +146,8 @@ impl DatabaseView<'_> {
                 standby(if has_caught_up || has_all { self.predicted_end() } else { Position::default() })
             }
         };
-        let (term, conf_version) = (replication.term(), self.conf.version);
+        let term = replication.term();
+        let conf_version = self.conf.version;
         let figures = before.map(|report| report.observation.figures.clone()).unwrap_or_default();
         let report =
             CopyReport { term, conf_version, purpose, observation: Observation { figures, ..condition.into() } };

@@ -52,7 +52,8 @@ impl Engine {
         };
         let is_other_user = |other: &&Service| other.name != *name && find(other, &resource.name).is_some();
         if let Some(other) = joined.conf.services.iter().find(is_other_user) {
-            let (resource, other) = (&resource.name, other.name.bare());
+            let resource = &resource.name;
+            let other = other.name.bare();
             return Err(refuse(sentence!(
                 "{other} also uses {resource}; choose a node for the drill",
                 other,

@@ -122,7 +122,8 @@ impl<'a> Simulation<'a> {
 
     /// Sends a request for each move of `policy::rebalance`.
     fn rebalance(&mut self) -> Option<Refusal> {
-        let (state, conf) = (&self.state, &*self.conf);
+        let state = &self.state;
+        let conf = &*self.conf;
         let nodes: Vec<NodeName> = state.lost.keys().map(|id| node_name(conf, *id)).collect();
         let busy = state.services.iter().find(|(_, record)| record.order.is_some());
         let obstacle = match busy {
@@ -203,7 +204,8 @@ impl<'a> Simulation<'a> {
 
     /// The owner reports that the resource of a drill is not running.
     fn fail(&mut self, service: &ServiceName) -> Result<(), Refusal> {
-        let (at, engine) = (self.now, self.engine);
+        let at = self.now;
+        let engine = self.engine;
         let (owner, resource) = engine.drill_target(service)?;
         let (Some(member), Some(record)) = (self.state.members.get(&owner), self.state.services.get(service)) else {
             let text = sentence!("{node} is not a cluster member", node = node_name(&self.conf, owner)).into();
@@ -423,7 +425,9 @@ impl<'a> Simulation<'a> {
 
     /// Starts and stops the copies of services with `copies="all"`.
     fn report_copies(&mut self) -> bool {
-        let (at, conf, mut reported) = (self.now, Arc::clone(&self.conf), false);
+        let at = self.now;
+        let conf = Arc::clone(&self.conf);
+        let mut reported = false;
         for name in conf.services_with_copies() {
             for node in self.state.members.keys().copied().collect::<Vec<_>>() {
                 let known = self.state.services.get(name).and_then(|record| record.copies.nodes.get(&node));
@@ -444,7 +448,9 @@ impl<'a> Simulation<'a> {
     /// Starts the copies of `<replicated>` resources. An agent that has not given a score yet is assumed to allow the
     /// promotion.
     fn report_replicas(&mut self) -> bool {
-        let (at, conf, mut reported) = (self.now, Arc::clone(&self.conf), false);
+        let at = self.now;
+        let conf = Arc::clone(&self.conf);
+        let mut reported = false;
         for service in conf.services.iter().filter(|service| service.promotes()) {
             for node in self.state.members.keys().copied().collect::<Vec<_>>() {
                 if self.state.is_replica_pending(&conf, &service.name, node) {
@@ -469,7 +475,9 @@ impl<'a> Simulation<'a> {
 
     /// Saves the rosters of databases, and gives their copies their roles.
     fn report_databases(&mut self) -> bool {
-        let (at, conf, mut reported) = (self.now, Arc::clone(&self.conf), false);
+        let at = self.now;
+        let conf = Arc::clone(&self.conf);
+        let mut reported = false;
         for name in conf.services_with_database() {
             for node in self.state.members.keys().copied().collect::<Vec<_>>() {
                 let Some(view) = self.state.database(&conf, name) else { continue };
@@ -524,7 +532,8 @@ pub(crate) fn outcome(state: ServiceState, leaves: bool) -> Option<ReportOutcome
 fn changes(before: &JoinedState, after: &ReplicatedState, conf: &Conf) -> Vec<PredictedChange> {
     let old = &before.state.services;
     let known = old.iter().filter_map(|(name, record)| {
-        let (name, from) = (after.renamed.get(name).unwrap_or(name), shown(&before.conf, record));
+        let name = after.renamed.get(name).unwrap_or(name);
+        let from = shown(&before.conf, record);
         let change = |to, reason| PredictedChange { service: name.clone(), from: from.clone(), to, reason };
         match after.services.get(name) {
             Some(record) => {

@@ -16,7 +16,8 @@ fn reports<'a>(
     service: &'a Service,
     prerequisite: &Prerequisite,
 ) -> impl Iterator<Item = (&'a Node, Result<Option<&'a str>, ()>)> + use<'a> {
-    let (name, nodes) = (prerequisite.attribute(), conf.nodes.iter().filter(|node| is_allowed(conf, service, node.id)));
+    let name = prerequisite.attribute();
+    let nodes = conf.nodes.iter().filter(|node| is_allowed(conf, service, node.id));
     nodes.map(move |node| (node, state.members.get(&node.id).map(|_| state.attribute(conf, node.id, &name)).ok_or(())))
 }
 

@@ -135,7 +135,8 @@ impl Engine {
         let alarm = |name: &ServiceName| {
             let service = conf.service(name).filter(|service| !is_allowed(conf, service, id))?;
             let record = state.services.get(name).filter(|record| record.state == ServiceState::Started)?;
-            let (node, domain) = (node_name(conf, id), service.domain.as_ref()?);
+            let node = node_name(conf, id);
+            let domain = service.domain.as_ref()?;
             let cause =
                 sentence!("{name} runs on {node}, outside its restricted failover domain {domain}", name, node, domain);
             let advice = sentence!("Add {node} to the domain. Or make a node of the domain available, and run:", node);
@@ -174,7 +175,8 @@ impl Engine {
 
     /// The armed watchdog of a node, even if the members do not rely on it.
     pub fn armed_watchdog(&self, id: NodeId) -> Option<WatchdogStatus> {
-        let (state, conf) = (self.replicated()?, self.conf()?);
+        let state = self.replicated()?;
+        let conf = self.conf()?;
         let device = &state.watchdogs.get(&id)?.device;
         // With `require_witness`, the end of the wait recovers nothing.
         let count = self.count_of(id).filter(|_| !conf.fence_daemon.require_witness);
@@ -202,7 +204,8 @@ impl Engine {
                 || state.last_fenced.get(&id).is_some_and(|fenced| fenced.witnessed_reboot.is_none());
             let is_claimed = is_under_test && proof.is_some_and(|proof| proof.verdict == FenceVerdict::Claimed);
             if let Some(Doubt { at, by, .. }) = self.doubt(id, method).filter(|it| is_disproof(it) && !is_claimed) {
-                let (method, by) = (method.name.clone(), Some(by).filter(|by| !by.0.is_empty()));
+                let method = method.name.clone();
+                let by = Some(by).filter(|by| !by.0.is_empty());
                 return FenceProof { method, verdict: FenceVerdict::Disproved, at: Some(at), by };
             }
             FenceProof {
@@ -253,7 +256,8 @@ impl Engine {
 
     /// The end of the policy's delay. It is computed as of the loss, so that the status does not change with the time.
     fn fencing_due(&self, id: NodeId, lost: &LostNode, since: Time) -> Option<Time> {
-        let (state, conf) = (self.replicated()?, self.conf()?);
+        let state = self.replicated()?;
+        let conf = self.conf()?;
         let local = LocalInputs {
             now: since,
             losses: &self.losses,
@@ -472,7 +476,8 @@ fn copies_reason(record: &ServiceRecord, shown: ServiceState) -> Reason {
     let Some(failure) = record.copies.failure().filter(|_| shown == ServiceState::Recovering) else {
         return record.reason.clone();
     };
-    let (node, resource) = (failure.node.clone(), failure.resource.clone());
+    let node = failure.node.clone();
+    let resource = failure.resource.clone();
     match failure.operation.as_str() {
         "monitor" => Reason::CheckFailed { node, resource },
         _ => Reason::StartFailed { node, resource },

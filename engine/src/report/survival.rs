@@ -426,7 +426,8 @@ fn weakness(after: &Simulation<'_>, service: &ServiceName, down: &BTreeSet<&Serv
         return WeakPointCause::Blocked { reason: Reason::Database { why } };
     }
     let reason_of = |name: &ServiceName| {
-        let (record, configured) = (state.services.get(name)?, conf.service(name)?);
+        let record = state.services.get(name)?;
+        let configured = conf.service(name)?;
         let reason = obstacle(state, conf, name, record).or_else(|| no_place(state, conf, configured, record));
         // Copies run only in their failover domain, even if it is not restricted.
         let otherwise = if configured.copies { Reason::NoNodeAllowed } else { record.reason.clone() };

@@ -30,7 +30,8 @@ impl Engine {
     /// Why a service is in its state, and on its node; `None`: this node does not know the service.
     pub fn explain(&self, now: Time, service: &ServiceName) -> Option<Explanation> {
         let joined = self.joined.as_ref()?;
-        let (state, conf) = (&joined.state, &*joined.conf);
+        let state = &joined.state;
+        let conf = &*joined.conf;
         let record = state.services.get(service)?;
         let shown = self.service(state, conf, service, record);
         // A check that the service does not need would be shown as the one that blocks it.
@@ -68,7 +69,8 @@ impl Engine {
     }
 
     fn next_step(&self, now: Time, name: &ServiceName) -> Option<NextStep> {
-        let (state, conf) = (self.replicated()?, self.conf()?);
+        let state = self.replicated()?;
+        let conf = self.conf()?;
         let load = Load::of(state, conf).with_reachability(&self.connectivity.members);
         Some(ServiceView::new(state, conf, name, state.services.get(name)?, &eligible_nodes(state)).decide(&load, now))
     }
@@ -110,8 +112,8 @@ impl Engine {
         now: Time,
     ) -> Vec<NodeExplanation> {
         let Some(service) = conf.service(name) else { return Vec::new() };
-        let (eligible_nodes, load) =
-            (eligible_nodes(state), Load::of(state, conf).with_reachability(&self.connectivity.members));
+        let eligible_nodes = eligible_nodes(state);
+        let load = Load::of(state, conf).with_reachability(&self.connectivity.members);
         let retried = ServiceView::new(state, conf, name, record, &eligible_nodes).record_for_retry(now);
         let record = retried.as_ref().unwrap_or(record);
         let online = &self.ring.members;
@@ -311,7 +313,8 @@ impl ExplanationContext<'_> {
     }
 
     fn targets(&self, id: NodeId) -> Option<NodeTargets> {
-        let (reachability, wanted) = (self.load.reachability()?, self.conf.targets_of(self.service));
+        let reachability = self.load.reachability()?;
+        let wanted = self.conf.targets_of(self.service);
         let report = reachability.of(id).iter().filter(|target| wanted.contains(&target.name.as_str()));
         let known = report.clone().count() == wanted.len();
         let lost = report.filter(|target| !target.reached).map(|target| target.name.clone()).collect();

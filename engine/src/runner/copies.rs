@@ -53,7 +53,8 @@ impl LocalService {
 
     /// The state of the copy. For `copies="all"`, that includes its stop, which other services wait for.
     pub(crate) fn report_copy(&self, ask: AssignmentContext<'_>) -> Option<LocalReport> {
-        let (record, service) = (ask.record?, &self.local.service);
+        let record = ask.record?;
+        let service = &self.local.service;
         let known = record.copies.nodes.get(&ask.me);
         let is_whole = record.owner.is_none() && (service.copies || known == Some(&CopyState::Stopping));
         let is_assigned = matches!(ask.assignment, Assignment::Copy(_));

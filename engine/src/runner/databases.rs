@@ -189,7 +189,9 @@ impl Databases {
         self.copies.retain(|name, copy| {
             let is_removed = !services().any(|service| service.database.as_ref().is_some_and(|it| it.name == *name));
             if is_removed {
-                (copy.job, copy.failures, copy.disk.failures) = (None, Failures::default(), Failures::default());
+                copy.job = None;
+                copy.failures = Failures::default();
+                copy.disk.failures = Failures::default();
             }
             let is_released = is_removed && here.is_conf_final;
             actions.extend(

@@ -140,7 +140,8 @@ impl RunningService {
             FailureEffect::Tolerated { count, max } => ReportOutcome::Tolerated { failure, count, max },
             FailureEffect::Repair(repair) => {
                 local.mark(&failure.resource, ResourceState::Failed, now);
-                let (part, remedy) = (repair.top().clone(), repair.remedy());
+                let part = repair.top().clone();
+                let remedy = repair.remedy();
                 self.enqueue(repair);
                 ReportOutcome::PartFailed { part, failure, remedy }
             }
@@ -267,7 +268,8 @@ fn carried_over(before: &[ResourceStatus], service: &Service, now: Time) -> Vec<
     let mut resources = statuses(service, ResourceState::Stopped, now);
     for resource in &mut resources {
         if let Some(known) = before.iter().find(|known| known.name == resource.name) {
-            (resource.state, resource.at) = (known.state, known.at);
+            resource.state = known.state;
+            resource.at = known.at;
         }
     }
     resources

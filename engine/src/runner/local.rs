@@ -114,6 +114,7 @@ impl LocalServiceData {
 
 /// The result of a check that need not be run.
 pub(crate) fn not_running(node: NodeName, resource: &ResourceName, at: Time, output: String) -> Failure {
-    let (resource, operation) = (resource.clone(), Operation::Monitor.name().to_owned());
+    let resource = resource.clone();
+    let operation = Operation::Monitor.name().to_owned();
     Failure { at, node, resource, operation, code: Some(7), output }
 }

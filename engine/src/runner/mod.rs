@@ -311,7 +311,8 @@ impl Runner {
             me,
             protocol,
         };
-        let (had_sequence, earlier) = (entry.work.sequence().is_some(), reports.len());
+        let had_sequence = entry.work.sequence().is_some();
+        let earlier = reports.len();
         entry.follow(now, ask, &mut Agents { runs: &mut self.runs, actions }, reports);
         if let Some(left) =
             state.and_then(|(state, _)| state.leftovers.get(name)).filter(|_| grants.granted(name).is_some())
@@ -336,7 +337,8 @@ impl Runner {
         if !self.claimed {
             return Vec::new();
         }
-        let (mut gone, mut changed) = (Vec::new(), Vec::new());
+        let mut gone = Vec::new();
+        let mut changed = Vec::new();
         for service in names {
             let trees = self.services.get(service).map(LocalService::trees).unwrap_or_default();
             let known = self.kept.get(service);

@@ -162,7 +162,9 @@ impl Agents<'_> {
         depth: u32,
         peer: Option<&NodeName>,
     ) -> RunId {
-        let (id, instance, service) = (self.runs.new_id(), service.instance(), &service.name);
+        let id = self.runs.new_id();
+        let instance = service.instance();
+        let service = &service.name;
         self.runs.services.insert(id, service.clone());
         let still_used_by = match operation {
             Operation::Stop => self.runs.uses.release(id, service, resource),

@@ -317,7 +317,8 @@ impl LocalService {
                     return;
                 }
                 for (part, failure) in &sequence.skipped {
-                    let (part, failure) = (part.clone(), failure.clone());
+                    let part = part.clone();
+                    let failure = failure.clone();
                     reports.push(
                         local.report(epoch, ReportOutcome::PartFailed { part, failure, remedy: PartRemedy::Stop }),
                     );
@@ -332,7 +333,8 @@ impl LocalService {
                 }
             }
             ServiceActivity::Preparing { epoch, sequence } => {
-                let (epoch, has_ended) = (*epoch, local.step(sequence, None, now, quorum, agents, reports));
+                let epoch = *epoch;
+                let has_ended = local.step(sequence, None, now, quorum, agents, reports);
                 let Some(failure) = sequence.failure.take_if(|_| has_ended) else { return };
                 *work = ServiceActivity::StartFailed { epoch };
                 (epoch, ReportOutcome::StartFailed { failure })

@@ -39,7 +39,8 @@ impl ReplicatedState {
         if !is_everywhere && !conf.always_ready_services().contains(name) {
             return None;
         }
-        let (record, member) = (self.services.get(name)?, self.members.get(&node)?);
+        let record = self.services.get(name)?;
+        let member = self.members.get(&node)?;
         let promoting = conf.service(name).filter(|service| service.promotes());
         let is_due =
             if promoting.is_some() { !self.awaits_fencing(conf, name) } else { record.state == ServiceState::Started };

@@ -56,7 +56,8 @@ pub(crate) fn reachable<'a, I: IntoIterator<Item = &'a ServiceName>>(
     first: &'a ServiceName,
     next: impl Fn(&'a ServiceName) -> I,
 ) -> BTreeSet<&'a ServiceName> {
-    let (mut seen, mut left) = (BTreeSet::from([first]), vec![first]);
+    let mut seen = BTreeSet::from([first]);
+    let mut left = vec![first];
     while let Some(name) = left.pop() {
         left.extend(next(name).into_iter().filter(|other| seen.insert(*other)));
     }

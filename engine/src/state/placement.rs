@@ -79,8 +79,10 @@ impl<'a> Load<'a> {
 
     /// How many more of its targets the service reaches from one node than from the other; `None`: not more.
     pub(crate) fn more_targets(&self, service: &Service, node: NodeId, other: NodeId) -> Option<MoreTargets> {
-        let (reachability, targets) = (self.reachability?, self.conf.targets_of(service));
-        let (reaches, other_reaches) = (reachability.reaches(node, &targets)?, reachability.reaches(other, &targets)?);
+        let reachability = self.reachability?;
+        let targets = self.conf.targets_of(service);
+        let reaches = reachability.reaches(node, &targets)?;
+        let other_reaches = reachability.reaches(other, &targets)?;
         (reaches > other_reaches).then(|| MoreTargets {
             node: node_name(self.conf, node),
             reaches,

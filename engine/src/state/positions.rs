@@ -19,7 +19,8 @@ impl ReplicatedState {
 
     /// The node to which a service is moving, or on which it restarts.
     pub(crate) fn heading(&self, conf: &Conf, record: &ServiceRecord) -> Option<NodeId> {
-        let (prepared, round) = (record.copies.next.map(|it| it.on), &record.round);
+        let prepared = record.copies.next.map(|it| it.on);
+        let round = &record.round;
         let to = match (record.state, record.stop.after) {
             (ServiceState::Migrating, _) => return record.migration.arriving,
             (ServiceState::Started, _) => match record.order.as_ref().map(|order| &order.request.command) {

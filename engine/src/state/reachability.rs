@@ -84,7 +84,8 @@ impl Reachability {
         (one, other): (NodeId, NodeId),
         compares: impl Fn(u32, u32) -> bool,
     ) -> Option<Time> {
-        let (one, other) = (&self.nodes.get(&one)?.changes, &self.nodes.get(&other)?.changes);
+        let one = &self.nodes.get(&one)?.changes;
+        let other = &self.nodes.get(&other)?.changes;
         let mut times: Vec<Time> = one.iter().chain(other).map(|change| change.from).collect();
         times.sort_unstable();
         let count = |changes: &[ReachabilityChange], at: Time| {

@@ -101,7 +101,8 @@ impl ReplicatedState {
         let trees = |conf: &Conf| -> BTreeMap<ServiceName, Vec<Resource>> {
             conf.services_without_fencing().map(|it| (it.instance().clone(), it.tree.clone())).collect()
         };
-        let (before, after) = (trees(now), trees(next));
+        let before = trees(now);
+        let after = trees(next);
         let service = before.keys().chain(after.keys()).find(|name| before.get(*name) != after.get(*name))?;
         Some((
             sentence!(

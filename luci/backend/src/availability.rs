@@ -57,7 +57,8 @@ pub fn changes(known: AvailabilityInput<'_>, followed: &[TrackedPeriod], stored:
     for one in &found {
         let is_part = || {
             let of_service = stored.iter().filter(older).filter(|old| old.service == one.service);
-            let (from, until) = (one.from_at, one.until_at.unwrap_or(i64::MAX));
+            let from = one.from_at;
+            let until = one.until_at.unwrap_or(i64::MAX);
             let mut of_service = of_service.map(|old| (old.from_at, old.until_at.unwrap_or(i64::MAX)));
             of_service.any(|(old_from, old_until)| old_from < until && from < old_until)
         };
@@ -215,7 +216,8 @@ fn without(from: i64, until: Option<i64>, others: &[(i64, i64)]) -> Vec<(i64, Op
     let end = until.unwrap_or(i64::MAX);
     let mut others: Vec<(i64, i64)> = others.iter().copied().filter(|(a, b)| *a < end && *b > from).collect();
     others.sort_unstable();
-    let (mut parts, mut at) = (Vec::new(), from);
+    let mut parts = Vec::new();
+    let mut at = from;
     for (other_from, other_until) in others {
         if other_from > at {
             parts.push((at, Some(other_from)));
@@ -359,7 +361,8 @@ impl AvailabilityRecord {
         steps.sort_unstable_by_key(|(at, ..)| *at);
         let mut steps = steps.into_iter().peekable();
         let mut parts = vec![TimeSpent::default(); edges.len().saturating_sub(1)];
-        let (mut at, mut part) = (start, 0);
+        let mut at = start;
+        let mut part = 0;
         while at < end {
             while let Some((_, place, change)) = steps.next_if(|(step_at, ..)| *step_at <= at) {
                 change(&mut services[place]);

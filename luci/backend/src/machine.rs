@@ -39,7 +39,9 @@ fn ipv4(fib_trie: &str) -> Vec<IpAddr> {
 fn ipv6(if_inet6: &str) -> Vec<IpAddr> {
     let global = if_inet6.lines().filter_map(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();
-        (*words.get(3)? == "00").then_some(())?;
+        if *words.get(3)? != "00" {
+            return None;
+        }
         u128::from_str_radix(words.first()?, 16).ok()
     });
     global.map(|bits| IpAddr::V6(Ipv6Addr::from_bits(bits))).collect()

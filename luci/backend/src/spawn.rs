@@ -27,7 +27,8 @@ impl Background {
         until: &CancellationToken,
         work: impl Future<Output = ()> + Send + 'static,
     ) {
-        let (stop, until) = (self.stop.clone(), until.clone());
+        let stop = self.stop.clone();
+        let until = until.clone();
         self.tracker.spawn(
             async move {
                 tokio::select! {

@@ -325,7 +325,8 @@ impl FromRequestParts<RouterState> for Cluster {
     type Rejection = Response;
 
     async fn from_request_parts(parts: &mut Parts, state: &RouterState) -> Result<Self, Response> {
-        let (name, api) = (cluster_name(parts).await, is_for_programs(parts.uri.path()));
+        let name = cluster_name(parts).await;
+        let api = is_for_programs(parts.uri.path());
         state.0.cluster(&name).await.map_err(|error| {
             let error = PageError::from(error);
             if api { ApiError::from(error).into_response() } else { error.into_response() }

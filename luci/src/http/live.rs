@@ -136,7 +136,9 @@ pub(super) async fn cluster_stream(
     let is_polled = ["storage", "logs", "containers"].iter().any(|panel| wanted.panels.contains(panel));
     let every = if wanted.balancer.is_some() || is_polled { COUNTERS } else { AT_LEAST };
     Ok(stream(app, sides, who, menu, changes, StreamOptions { shown, every }, move |who| {
-        let (app, cluster, wanted) = (drawing.clone(), cluster.clone(), wanted.clone());
+        let app = drawing.clone();
+        let cluster = cluster.clone();
+        let wanted = wanted.clone();
         async move { cluster_parts(&app, &who, &cluster, &wanted).await }
     }))
 }
@@ -161,7 +163,9 @@ pub(super) async fn home_stream(
     let drawing = app.clone();
     let tab = menu.tab.clone();
     stream(app, sides, who, menu, changes, StreamOptions::default(), move |who| {
-        let (app, tab, asked) = (drawing.clone(), tab.clone(), asked.clone());
+        let app = drawing.clone();
+        let tab = tab.clone();
+        let asked = asked.clone();
         async move {
             let html = match tab.as_str() {
                 "clusters" => crate::http::clusters::panels::clusters_panel(&app, &who, &asked).await?.render()?,
@@ -186,7 +190,8 @@ pub(super) async fn task_stream(
     let drawing = app.clone();
     let here = crate::http::tasks::panels::cluster_of(&app, &id).await?.map(|cluster| cluster.name);
     Ok(stream(app, sides, who, Menu { tab: "tasks".into(), here }, changes, StreamOptions::default(), move |who| {
-        let (app, id) = (drawing.clone(), id.clone());
+        let app = drawing.clone();
+        let id = id.clone();
         async move {
             let html = crate::http::tasks::panels::task_panel(&app, &who, &id).await?.render()?;
             Ok(vec![PagePart::Drawn { id: "panel-task".to_owned(), html }])
@@ -261,8 +266,8 @@ async fn cluster_parts(
             "usage" => UsagePanel::new(&snapshot, known_conf(app, cluster).await?.as_deref()).render()?,
             // Viewers can open this stream, too.
             "logs" if who.may(Role::Operator) => {
-                let (service, node) =
-                    (wanted.service.clone().unwrap_or_default(), wanted.node.clone().unwrap_or_default());
+                let service = wanted.service.clone().unwrap_or_default();
+                let node = wanted.node.clone().unwrap_or_default();
                 logs_panel(app, cluster, &LogChoice { service, node, ..wanted.logs.clone() }).await?.render()?
             }
             "rollout" => match wanted.version {

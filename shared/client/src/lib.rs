@@ -159,7 +159,8 @@ impl Ricci {
     }
 
     async fn read(&self, mut answer: reqwest::Response, max_bytes: usize) -> Result<Response, RicciError> {
-        let (status, mut body) = (answer.status(), Vec::new());
+        let status = answer.status();
+        let mut body = Vec::new();
         while let Some(chunk) = answer.chunk().await.map_err(|error| silent(&self.node, &error))? {
             if body.len() + chunk.len() > max_bytes {
                 return Err(RicciError::strange(&self.node, status.as_u16(), &"the response is too large"));

@@ -44,7 +44,8 @@ impl Fencing {
             let text = "two nodes cannot be fenced by their watchdogs without a quorum device";
             report.warning(place, "watchdog-two-nodes", text, "name a host for the quorum device");
         } else if wants_watchdog {
-            let (name, agent) = (watchdog::NAME.to_owned(), watchdog::AGENT.to_owned());
+            let name = watchdog::NAME.to_owned();
+            let agent = watchdog::AGENT.to_owned();
             let instance = InstanceSpec { device: name.clone(), attributes: Attributes::new() };
             for (_, methods) in &mut self.methods {
                 methods.push(MethodSpec { name: name.clone(), devices: vec![instance.clone()] });

@@ -74,7 +74,8 @@ pub(crate) fn usable<'t>(text: Option<&'t str>, file: File, if_missing: &'static
 pub(crate) fn report_undecoded(text: &str, file: File, report: &mut Report) {
     let lines = lines(text, Comments::Anywhere);
     if let Some(line) = lines.iter().find(|line| line.text.contains(char::REPLACEMENT_CHARACTER)) {
-        let (text, hint) = ("the line contains characters that are not UTF-8", "convert the file to UTF-8 with iconv");
+        let text = "the line contains characters that are not UTF-8";
+        let hint = "convert the file to UTF-8 with iconv";
         report.warning(file.line(line.number), "encoding", text, hint);
     }
 }
@@ -112,11 +113,15 @@ fn clean(number: u32, raw: &str, comments: Comments) -> Line {
 /// For files in which quotes are significant, such as `ldirectord.cf`.
 pub(crate) fn with_plain_characters(text: &str) -> String {
     let text = with_line_feeds(text);
-    let (mut is_quoted, mut is_comment) = (false, false);
+    let mut is_quoted = false;
+    let mut is_comment = false;
     let replace = |c: char| {
         let is_quote = matches!(c, '"' | '\u{201c}'..='\u{201f}' | '\u{ff02}');
         match c {
-            '\n' => (is_quoted, is_comment) = (false, false),
+            '\n' => {
+                is_quoted = false;
+                is_comment = false;
+            }
             '#' if !is_quoted => is_comment = true,
             _ if is_quote && !is_comment => {
                 is_quoted = !is_quoted;

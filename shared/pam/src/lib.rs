@@ -42,7 +42,8 @@ impl PasswordChecks {
         let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
             return PasswordResult::Unknown("earlier checks of a password have not ended yet".into());
         };
-        let (service, user) = (service.to_owned(), user.to_owned());
+        let service = service.to_owned();
+        let user = user.to_owned();
         let check = tokio::task::spawn_blocking(move || {
             let verdict = ask_pam(&service, &user, password);
             drop(place);

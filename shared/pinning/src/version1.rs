@@ -10,7 +10,9 @@ const VERSION_3: [u8; 5] = [0xa0, 3, INTEGER, 1, 2];
 pub fn upgraded(certificate: &[u8]) -> Option<CertificateDer<'static>> {
     let (signed, signature) = split_sequence(split_sequence(certificate)?.0)?;
     // Version 1 begins with the serial number.
-    (signed.first() == Some(&INTEGER)).then_some(())?;
+    if signed.first() != Some(&INTEGER) {
+        return None;
+    }
     let signed = sequence(&[&VERSION_3, signed].concat())?;
     sequence(&[&signed, signature].concat()).map(CertificateDer::from)
 }

@@ -15,7 +15,8 @@ impl Engine {
     pub(in crate::engine) fn query_guests(&mut self, now: Time, out: &mut EngineOutput) {
         let mut before = std::mem::take(&mut self.guest_queries);
         if let Some(joined) = self.joined.as_ref().filter(|_| self.is_quorate()) {
-            let (state, conf) = (&joined.state, &joined.conf);
+            let state = &joined.state;
+            let conf = &joined.conf;
             for (&victim, lost) in state.lost.iter().filter(|(_, lost)| lost.victim) {
                 let Some(node) = conf.node_by_id(victim) else { continue };
                 let is_watchdog =

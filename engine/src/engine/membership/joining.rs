@@ -329,7 +329,8 @@ impl Engine {
         // The other nodes may have sent their hello before they had the state, and do not send another while the
         // membership stays the same.
         let joined = self.joined.take();
-        (self.quorate.ring_before, self.quorate.last_ring) = (0, 0);
+        self.quorate.ring_before = 0;
+        self.quorate.last_ring = 0;
         let others = joined.iter().flat_map(|joined| joined.state.members_with_state());
         self.joining.members_with_state.extend(others.filter(|id| *id != self.me));
         self.forget_pending_decisions();

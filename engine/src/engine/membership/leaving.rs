@@ -14,7 +14,8 @@ use crate::types::Incarnation;
 impl Engine {
     pub(crate) fn handle_goodbye(&mut self, from: NodeId, incarnation: Incarnation, out: &mut EngineOutput) {
         let law = self.law;
-        let (mut lawful, mut announced) = (false, false);
+        let mut lawful = false;
+        let mut announced = false;
         self.fold(out, |state, conf, _| {
             lawful = law(state, conf, Proposal::Goodbye(from)).is_ok();
             if let Some(member) = state.members.get_mut(&from).filter(|member| member.incarnation == incarnation) {

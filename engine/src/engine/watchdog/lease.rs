@@ -61,7 +61,8 @@ impl Engine {
         let is_needed =
             self.is_quorate() || (self.lease.until.is_some() && (!self.runner.is_idle() || self.databases.may_write()));
         let restarting = matches!(self.departure, LeaveProgress::Restarting { .. });
-        let (configured, running) = (CorosyncTimes::configured(conf), self.lease.running);
+        let configured = CorosyncTimes::configured(conf);
+        let running = self.lease.running;
         is_needed.then(|| WatchdogPromise {
             device: device.clone(),
             lease_ms: configured.lease_ms().max(running.lease_ms()),
@@ -74,13 +75,15 @@ impl Engine {
     pub(in crate::engine) fn follow_lease(&mut self, now: Time, out: &mut EngineOutput) {
         self.lease.next_round = None;
         let Some(joined) = &self.joined else {
-            (self.lease.round, self.lease.restart_seen_by) = (None, BTreeSet::new());
+            self.lease.round = None;
+            self.lease.restart_seen_by = BTreeSet::new();
             self.lease.long.want(0);
             return;
         };
         let is_away = joined.state.lost.iter().any(|(id, lost)| lost.boot.is_some() && !self.ring.members.contains(id));
         self.lease.is_parted = is_away || (self.lease.is_parted && !self.has_sole_quorum());
-        let (promise, deadline) = (self.promise(), self.next_reset());
+        let promise = self.promise();
+        let deadline = self.next_reset();
         let is_reported = self.lease.until.is_some() || joined.state.watchdogs.contains_key(&self.me);
         if !self.may_renew() || !(promise.is_some() || is_reported || deadline.is_some()) {
             self.lease.round = None;
@@ -190,7 +193,8 @@ impl Engine {
             return self.send_beat(out);
         }
         *is_open = false;
-        let (began, is_promised) = (round.began, round.promise.is_some());
+        let began = round.began;
+        let is_promised = round.promise.is_some();
         if self.has_sole_quorum() {
             self.countdown.confirmed = began;
         }

@@ -42,7 +42,9 @@ impl Engine {
 
     /// If a node that is cut off would wait too briefly under a new configuration: the reason, and what to do.
     pub(in crate::engine) fn outlasts_wait(&self, next: &Conf) -> Option<(Sentence, Sentence)> {
-        let (state, conf, node) = (self.replicated()?, self.conf()?, self.cut_off().next()?);
+        let state = self.replicated()?;
+        let conf = self.conf()?;
+        let node = self.cut_off().next()?;
         state.lengthens_wait(conf, next).then(|| relies_on_times(&self.name_of(node)))
     }
 

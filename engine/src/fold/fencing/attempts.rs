@@ -181,7 +181,8 @@ impl ReplicatedState {
     pub(crate) fn mark_victim(&mut self, node: NodeId, at: Time) {
         self.forget_preparations(node);
         let boot = self.members.remove(&node).map(|member| member.boot);
-        let (version, tested) = (self.conf.version, boot.is_some() && self.watchdogs.contains_key(&node));
+        let version = self.conf.version;
+        let tested = boot.is_some() && self.watchdogs.contains_key(&node);
         let lost = self.lost.entry(node).or_insert_with(|| LostNode::new(boot, false, Some(at), version));
         lost.tested |= tested;
         lost.victim = true;
@@ -202,7 +203,8 @@ fn tell_left_off(name: &NodeName, folded: &mut FoldEffects) {
             fenced = fact.text,
             name
         );
-        (fact.text, fact.severity) = (text.into(), FactSeverity::Warning);
+        fact.text = text.into();
+        fact.severity = FactSeverity::Warning;
     }
 }
 

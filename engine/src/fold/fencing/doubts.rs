@@ -19,7 +19,8 @@ impl ReplicatedState {
         finding: &MethodFinding,
         folded: &mut FoldEffects,
     ) {
-        let (node, by) = (finding.node, node_name(conf, from));
+        let node = finding.node;
+        let by = node_name(conf, from);
         let Some(method) = self.method_of_finding(conf, finding) else { return };
         let Some(cause) = finding.cause else {
             if self.doubt(node, method).is_some_and(|doubt| doubt.cause.is_of_board() && doubt.by == by) {
@@ -53,7 +54,8 @@ impl ReplicatedState {
         if let Some(lost) = self.lost.get_mut(&node).filter(|_| doubt.cause == DoubtCause::NoReboot) {
             lost.ordered = false;
         }
-        let (known, target) = (self.doubts.entry(node).or_default(), method.target());
+        let known = self.doubts.entry(node).or_default();
+        let target = method.target();
         let is_new = known.get(&target).is_none_or(|known| known.cause < doubt.cause);
         if is_new {
             known.insert(target, doubt);

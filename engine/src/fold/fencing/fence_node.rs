@@ -66,8 +66,10 @@ impl ReplicatedState {
         }
         // As after the cluster's own fencing, services wait until the node has rebooted.
         let Some(lost) = self.lost.get_mut(&victim) else { return };
-        (lost.victim, lost.unwitnessed) = (true, true);
-        let (method, attempt) = (method.to_owned(), lost.attempt);
+        lost.victim = true;
+        lost.unwitnessed = true;
+        let method = method.to_owned();
+        let attempt = lost.attempt;
         lost.last = Some(FenceAttempt { at, by, method, attempt, succeeded: true, devices: Vec::new() });
     }
 

@@ -80,7 +80,8 @@ impl ReplicatedState {
 
     /// A node that boots quickly can join before the member that fenced it has reported the success.
     pub(crate) fn credit_reboot(&mut self, conf: &Conf, by: NodeId, report: &FenceReport, folded: &mut FoldEffects) {
-        let (node, runs) = (report.victim, &report.devices);
+        let node = report.victim;
+        let runs = &report.devices;
         let has_switched = report.succeeded && !runs.iter().all(FenceDeviceRun::was_already_off);
         if !has_switched || !self.supports(Feature::FenceDoubts) || !self.members.contains_key(&by) {
             return;
@@ -124,7 +125,8 @@ pub(crate) fn tell_unwitnessed(conf: &Conf, by: NodeId, method: &str, report: &F
     if !is_told(report.attempt) {
         return;
     }
-    let (by, victim) = (node_name(conf, by), node_name(conf, report.victim));
+    let by = node_name(conf, by);
+    let victim = node_name(conf, report.victim);
     let text = sentence!(
         "{by} fenced {victim} with method {method}; services are recovered once {victim} reboots or an administrator confirms that it is off",
         by,

@@ -111,16 +111,19 @@ impl ReplicatedState {
     /// The wait for the watchdog of a lost node is over.
     pub(crate) fn fold_reset(&mut self, at: Time, conf: &Conf, victim: NodeId, folded: &mut FoldEffects) {
         let (Some(by), Some(method)) = (self.coordinator(), watchdog_method(conf, victim)) else { return };
-        let (name, method) = (node_name(conf, by), method.to_owned());
+        let name = node_name(conf, by);
+        let method = method.to_owned();
         if !self.needs_witness(conf, victim, &method) {
             return self.account(at, conf, victim, FenceConfirmationKind::Agent { by: name, method }, true, folded);
         }
         let Some(lost) = self.lost.get_mut(&victim) else { return };
-        let (attempt, boot) = (lost.attempt, lost.boot.clone());
+        let attempt = lost.attempt;
+        let boot = lost.boot.clone();
         let report =
             FenceReport { at, victim, boot, attempt, succeeded: true, devices: Vec::new(), witnessed_gone: true };
         tell_unwitnessed(conf, by, &method, &report, folded);
-        (lost.running, lost.unwitnessed) = (None, true);
+        lost.running = None;
+        lost.unwitnessed = true;
         lost.last = Some(FenceAttempt { at, by: name, method, attempt, succeeded: true, devices: Vec::new() });
     }
 }

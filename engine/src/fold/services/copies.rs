@@ -138,7 +138,8 @@ impl ServiceRecord {
         let nodes = std::mem::take(&mut self.copies.nodes);
         self.enter(state, step.at, reason.clone());
         self.copies.nodes = nodes;
-        (self.round, self.failure) = (PlacementRound::default(), None);
+        self.round = PlacementRound::default();
+        self.failure = None;
         self.pause = Pause { parked: state != ServiceState::Started, ..Pause::default() };
         if let Some(order) = &mut self.order {
             // Another request may have replaced the one for which the decision was made.
@@ -162,7 +163,8 @@ impl ServiceRecord {
     }
 
     fn note_copy(&mut self, step: &mut Step<'_>, from: NodeId, copy: CopyState) {
-        let (service, node) = (step.service, step.name_of(from));
+        let service = step.service;
+        let node = step.name_of(from);
         match &copy {
             CopyState::Running => {
                 let text = sentence!("Service {service} is now running on {node}", service, node);
@@ -186,7 +188,8 @@ impl ServiceRecord {
     }
 
     fn note_ready_copy(&mut self, step: &mut Step<'_>, from: NodeId, copy: CopyState) {
-        let (service, node) = (step.service, step.name_of(from));
+        let service = step.service;
+        let node = step.name_of(from);
         let had_failed = matches!(self.copies.nodes.get(&from), Some(CopyState::Failed(_)));
         match &copy {
             CopyState::Failed(failure) => {

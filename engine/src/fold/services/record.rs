@@ -182,7 +182,8 @@ impl ServiceRecord {
     /// Records a connectivity-driven move; the number of such moves is limited.
     pub(crate) fn remember_target_move(&mut self, step: &Step<'_>, to: NodeId, reason: &Reason) {
         if matches!(reason, Reason::BetterNode { targets: Some(_), .. }) {
-            let (at, window_ms) = (step.at, step.conf.connectivity.window_ms);
+            let at = step.at;
+            let window_ms = step.conf.connectivity.window_ms;
             self.moves.for_targets.retain(|made| made.at.plus_ms(window_ms) > at);
             self.moves.for_targets.push(TargetMove { at, to, failed: false });
         }
@@ -247,7 +248,8 @@ impl ServiceRecord {
 
     /// The owner is off. Only the frozen flag remains (rhel6.md#states).
     pub(crate) fn lose_owner(&mut self, step: &mut Step<'_>, is_known: impl Fn(NodeId) -> bool, reason: Reason) {
-        let (state, after) = (self.state, self.stop.after);
+        let state = self.state;
+        let after = self.stop.after;
         if self.hand_over(is_known) {
             // The virtual machine may have reached the other node before this one failed.
             let next = match state {
@@ -340,7 +342,8 @@ impl ServiceRecord {
     /// A start or check failed: the owner stops the service, then it is recovered (rhel6.md#start-failures,
     /// #recovery).
     pub(crate) fn fail(&mut self, step: &mut Step<'_>, on: NodeId, failure: &Failure) {
-        let (node, resource) = (step.name_of(on), failure.resource.clone());
+        let node = step.name_of(on);
+        let resource = failure.resource.clone();
         let reason = if self.round.check_failed {
             Reason::CheckFailed { node, resource }
         } else {
@@ -384,7 +387,10 @@ impl ServiceRecord {
             }
         };
         match self.stop.after {
-            AfterStop::Relocate { to } => (self.round.prefer, self.round.avoid) = (to, owner),
+            AfterStop::Relocate { to } => {
+                self.round.prefer = to;
+                self.round.avoid = owner;
+            }
             AfterStop::Restart { on } => self.round.prefer = Some(on),
             AfterStop::Disabled => self.enabled_by_hand = false,
             AfterStop::Stopped | AfterStop::Wait | AfterStop::Removed | AfterStop::Recover => {}

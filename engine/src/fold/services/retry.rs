@@ -32,7 +32,8 @@ impl ServiceRecord {
             // Another service may take the node first.
             return;
         }
-        let (service, seconds) = (step.service, pause_ms / 1000);
+        let service = step.service;
+        let seconds = pause_ms / 1000;
         let text = sentence!("Next attempt to start {service} in {seconds} s", service, seconds);
         step.fact(FactSeverity::Info, FactKind::ServiceWaits, text, None);
     }

@@ -50,8 +50,10 @@ impl DatabaseView<'_> {
         }
         // An operator has chosen the data of a named source.
         let is_other = |node| Some(node) != self.database.source.as_ref();
-        let (holders, unknown) = (self.holders(), self.copies_where(|it| matches!(it, Some(Condition::Failed(_)))));
-        let (holders, unknown) = (self.names(holders), self.names(unknown));
+        let holders = self.holders();
+        let unknown = self.copies_where(|it| matches!(it, Some(Condition::Failed(_))));
+        let holders = self.names(holders);
+        let unknown = self.names(unknown);
         if holders.iter().any(is_other) {
             return Some(DatabaseReason::MissingCopies { nodes: holders.clone(), has_no_data: false });
         }

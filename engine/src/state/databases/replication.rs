@@ -176,7 +176,9 @@ impl Replication {
 
     /// A reported position that bounds what the copy has confirmed or acknowledged, if the vacancy lacks one.
     pub(crate) fn uncounted_position(&self, node: NodeId) -> Option<Position> {
-        let (roster, report, vacancy) = (self.roster.as_ref()?, self.report(node)?, self.vacancy.as_ref()?);
+        let roster = self.roster.as_ref()?;
+        let report = self.report(node)?;
+        let vacancy = self.vacancy.as_ref()?;
         match (report.purpose, &report.observation.condition) {
             _ if roster.doubtful.contains(&node) || vacancy.positions.contains_key(&node) => None,
             (JobPurpose::Freeze, _) => self.confirmed_at_most(node, roster.is_synchronous),

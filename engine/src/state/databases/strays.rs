@@ -32,7 +32,8 @@ impl Replication {
 
     /// The timeline of a copy, if the cluster did not create it.
     fn foreign_timeline(&self, node: NodeId) -> Option<Timeline> {
-        let (theirs, own) = (self.report(node)?.observation.timeline?, self.own_timeline()?);
+        let theirs = self.report(node)?.observation.timeline?;
+        let own = self.own_timeline()?;
         (theirs.number >= own.number && theirs != own).then_some(theirs)
     }
 
@@ -85,6 +86,7 @@ impl Replication {
 
 impl Observation {
     pub(crate) fn forget_strays(&mut self) {
-        (self.timeline, self.stray) = (None, None);
+        self.timeline = None;
+        self.stray = None;
     }
 }

@@ -26,7 +26,8 @@ impl ReplicatedState {
     /// `None`: the service has no database.
     pub(crate) fn database<'a>(&'a self, conf: &'a Conf, name: &ServiceName) -> Option<DatabaseView<'a>> {
         let service = conf.services_with_database().get(name).and_then(|name| conf.service(name))?;
-        let (database, record) = (service.database.as_deref()?, self.services.get(name)?);
+        let database = service.database.as_deref()?;
+        let record = self.services.get(name)?;
         Some(DatabaseView { state: self, conf, service, database, record, replication: record.database.as_deref()? })
     }
 }
@@ -133,7 +134,8 @@ impl DatabaseView<'_> {
 
     /// A copy with this position has every acknowledged commit; `None`: that position is not known.
     fn floor(&self) -> Option<Position> {
-        let (roster, vacancy) = (self.replication.roster.as_ref()?, self.replication.vacancy.as_ref()?);
+        let roster = self.replication.roster.as_ref()?;
+        let vacancy = self.replication.vacancy.as_ref()?;
         let of = |node: &NodeId| vacancy.positions.get(node).copied();
         let of_guarantors = roster.guarantors.iter().map(of).collect::<Option<Vec<_>>>().into_iter().flatten().max();
         let floor = of_guarantors.into_iter().chain(of(&roster.primary)).min()?;

@@ -23,7 +23,8 @@ impl ReplicatedState {
         let found = self.doubts.get(&node).and_then(|doubts| doubts.get(&method.target())).cloned();
         found.or_else(|| {
             let needs_test = method.is_watchdog() && self.watchdogs.get(&node)?.device.needs_test;
-            let (at, by) = (self.formed_at, NodeName::default());
+            let at = self.formed_at;
+            let by = NodeName::default();
             (needs_test && !self.is_proven(node, method)).then_some(Doubt {
                 at,
                 by,
@@ -77,7 +78,9 @@ impl Doubt {
     }
 
     pub(crate) fn sentence(&self, node: &NodeName, method: &FenceMethod) -> Sentence {
-        let (by, devices, method) = (&self.by, method.device_list(), &method.name);
+        let by = &self.by;
+        let devices = method.device_list();
+        let method = &method.name;
         let why = match self.cause {
             DoubtCause::OtherBoard => {
                 sentence!("{devices} does not have the address of the management board of {node}", devices, node)

@@ -133,7 +133,9 @@ impl App {
         detail: impl Into<Text>,
         result: impl Into<Text>,
     ) -> Result<(), RepoError> {
-        let (user, detail, result): (_, Text, Text) = (who.audit_name(), detail.into(), result.into());
+        let user: _ = who.audit_name();
+        let detail: Text = detail.into();
+        let result: Text = result.into();
         tracing::info!(user, cluster, action, object, detail = &*detail, result = &*result, "audit");
         self.repo
             .add_audit(NewAudit { user: &user, address: &who.address, cluster, action, object, detail, result })
@@ -149,7 +151,8 @@ impl App {
         object: &str,
         result: impl Into<Text>,
     ) -> Result<(), RepoError> {
-        let (detail, result): (Text, Text) = (Text::default(), result.into());
+        let detail: Text = Text::default();
+        let result: Text = result.into();
         tracing::info!(user, action, object, result = &*result, "audit");
         self.repo.add_audit(NewAudit { user, address, cluster: None, action, object, detail, result }).await
     }

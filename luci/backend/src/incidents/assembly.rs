@@ -34,7 +34,9 @@ impl Scan {
     /// Removes and returns the incidents that ended before `horizon`.
     pub(super) fn settle(&mut self, horizon: i64) -> Vec<Incident> {
         self.absorb_gaps(|gap| gap.until().is_some_and(|until| until < horizon));
-        let (mut settled, mut losses, mut outages) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let mut settled = Vec::new();
+        let mut losses = BTreeSet::new();
+        let mut outages = BTreeSet::new();
         for group in self.groups() {
             let incident = self.incident(&group);
             let awaits_clients = group.outages.iter().any(|&index| self.is_in_gap(&self.outages[index]));

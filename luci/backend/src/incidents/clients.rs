@@ -123,9 +123,11 @@ impl Scan {
 
     /// A gap counts if a check that has passed before now fails, or during an outage. Planned moves have gaps, too.
     fn beginning(&self, service: &ServiceStatus) -> Option<Event> {
-        let (name, gap) = (service.name.as_str(), latest_gap(service)?);
+        let name = service.name.as_str();
+        let gap = latest_gap(service)?;
         let counts_from = self.counts_from.get(name).copied().unwrap_or_default();
-        let (last_answer, from) = (ms(gap.last_answer?).max(counts_from), ms(gap.first_failure).max(counts_from));
+        let last_answer = ms(gap.last_answer?).max(counts_from);
+        let from = ms(gap.first_failure).max(counts_from);
         let until = gap.first_answer.map_or(i64::MAX, ms);
         if until <= from || (gap.first_answer.is_none() && has_no_failing_checks(service)) {
             return None;
@@ -174,7 +176,8 @@ impl Scan {
         let mut hit: Vec<(i64, usize)> = hit.map(|(index, down)| (self.span(down).from, index)).collect();
         hit.sort_unstable();
         if hit.is_empty() {
-            let (service, from) = (gap.service.clone(), gap.times.first_failure);
+            let service = gap.service.clone();
+            let from = gap.times.first_failure;
             hit.push((from, self.outages.len()));
             self.outages.push(ServiceOutage { service, from, until: gap.until(), ..ServiceOutage::default() });
         }
@@ -198,7 +201,8 @@ impl Scan {
 
 /// The event that ends a gap, if the status shows its end.
 fn end_of(open: &Gap, status: &ClusterStatus) -> Option<Event> {
-    let (name, from) = (open.service.as_str(), open.times.first_failure);
+    let name = open.service.as_str();
+    let from = open.times.first_failure;
     let service = status.services.iter().find(|service| service.name.as_str() == name);
     let gap = service.and_then(latest_gap);
     // An answer between the stored gap and the one in the status.

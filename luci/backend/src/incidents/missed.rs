@@ -40,7 +40,8 @@ impl StreamGap {
     pub fn end(self, now: &ClusterStatus) -> Vec<Fact> {
         let mut facts = Vec::new();
         for old in self.before.nodes.iter().filter(|node| node.member == Membership::Member) {
-            let (name, subject) = (&old.name, Subject::Node(old.name.clone()));
+            let name = &old.name;
+            let subject = Subject::Node(old.name.clone());
             if let Some(own) = self.without_fencing(old, now).filter(|_| !self.reported.contains(&subject)) {
                 facts.extend(own);
                 continue;
@@ -117,7 +118,8 @@ fn fencing(name: &NodeName, how: &FenceConfirmationKind) -> Sentence {
 
 /// If the service has moved again since, its last start is all that is known.
 fn recovery(status: &ServiceStatus, failed: &NodeName, at: Time, reason: &Reason) -> Vec<Fact> {
-    let (service, subject) = (&status.name, Subject::Service(status.name.clone()));
+    let service = &status.name;
+    let subject = Subject::Service(status.name.clone());
     let state = ServiceState::Recovering.name();
     let text = sentence!("Service {service} is {state}, was on {node}", service, state, node = failed);
     let taken = fact(at, &subject, FactSeverity::Warning, FactKind::ServiceRecovering, text);

@@ -49,7 +49,8 @@ impl Progress {
     pub fn advance(&mut self, events: &[Event], live: Option<&ClusterStatus>, now: i64) -> ScanResult {
         let newest = events.iter().map(|event| event.id).max().unwrap_or(self.last_event);
         if newest != self.newest_event {
-            (self.newest_event, self.newest_since) = (newest, now);
+            self.newest_event = newest;
+            self.newest_since = now;
         }
         let mut in_order: Vec<&Event> = events.iter().collect();
         in_order.sort_by_key(|event| (event.at, event.id));
@@ -67,7 +68,8 @@ impl Progress {
         }
         if let Some(horizon) = horizon {
             found.settled = scan.settle(horizon);
-            (self.last_event, self.scan) = (newest, scan.clone());
+            self.last_event = newest;
+            self.scan = scan.clone();
         }
         ScanResult { provisional: scan.incidents(), ..found }
     }

@@ -179,7 +179,9 @@ impl Scan {
             // By another member's clock, the decision to fence can be earlier than the loss.
             Some(index) => {
                 let loss = &mut self.losses[index];
-                (loss.from, loss.down_from, loss.noticed) = (from, from, event.at);
+                loss.from = from;
+                loss.down_from = from;
+                loss.noticed = event.at;
                 loss.planned = false;
                 loss.trace.add(event);
             }
@@ -224,7 +226,8 @@ impl Scan {
         let grace = event.at - loss.noticed >= GRACE_MS - CLOCKS_APART_MS && loss.fence_delay_ms < GRACE_MS;
         if grace && !waited_for_quorum && matches!(loss.detected, None | Some(DetectionMethod::Timeout)) {
             loss.detected = loss.detected.and(Some(DetectionMethod::RgmanagerDied));
-            (loss.from, loss.down_from) = (loss.noticed, event.at);
+            loss.from = loss.noticed;
+            loss.down_from = event.at;
         }
     }
 
@@ -275,7 +278,8 @@ impl Scan {
 
     fn close_loss(&mut self, index: usize, at: i64, ended_by: Phase) {
         let loss = &mut self.losses[index];
-        (loss.until, loss.ended_by) = (Some(at), ended_by);
+        loss.until = Some(at);
+        loss.ended_by = ended_by;
         // Without quorum nobody fences, so a node that returns unfenced may well have been off.
         if ended_by == Phase::Returned && !self.lacked_quorum(index) {
             self.forgive(index);
@@ -293,7 +297,8 @@ impl Scan {
     /// The node kept running, and so did its services without a report. It stopped the others when it detected the loss.
     fn forgive(&mut self, index: usize) {
         let loss = &mut self.losses[index];
-        (loss.from, loss.down_from) = (loss.noticed, loss.noticed);
+        loss.from = loss.noticed;
+        loss.down_from = loss.noticed;
         // The event is the same if only rgmanager had ended.
         loss.detected = loss.detected.filter(|detected| *detected != DetectionMethod::Timeout);
         self.outages.retain(|outage| outage.cause != Some(index) || outage.reported || outage.until.is_some());

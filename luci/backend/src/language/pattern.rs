@@ -12,7 +12,8 @@ impl Pattern {
     /// `None` if the text has only placeholders. The syntax is that of format strings: `{name}`, or
     /// `{}`, numbered from 1.
     pub(super) fn new(text: &str) -> Option<Self> {
-        let (mut fixed, mut names) = (Vec::new(), Vec::new());
+        let mut fixed = Vec::new();
+        let mut names = Vec::new();
         let mut rest = text;
         while let Some((before, after)) = rest.split_once('{') {
             let (name, after) = after.split_once('}')?;

@@ -138,7 +138,8 @@ impl Matcher<'_> {
     fn fill(self, text: &str, pattern: &Pattern, values: &[&str]) -> Option<String> {
         let mut text = text.to_owned();
         for (name, value) in pattern.names().iter().zip(values) {
-            let (place, to_translate) = (format!("{{{name}}}"), format!("{{~{name}}}"));
+            let place = format!("{{{name}}}");
+            let to_translate = format!("{{~{name}}}");
             // Quoted output of an agent can contain any sentence.
             let is_quoted = text.contains(&format!("{}{place}", self.patterns.mark("\"")));
             if text.contains(&to_translate) {

@@ -85,12 +85,17 @@ pub(super) fn without_codes(sentence: &Sentence) -> Option<Sentence> {
         // The nodes also report the first quorum of a new cluster in these words.
         "Quorum Regained" => Some(sentence!("The cluster has quorum")),
         "{operation} on {kind} \"{name}\" returned {code} ({meaning})" => {
-            let (name, operation, meaning) = (value("name")?, value("operation")?, value("meaning")?);
+            let name = value("name")?;
+            let operation = value("operation")?;
+            let meaning = value("meaning")?;
             Some(sentence!("{name}: {operation} failed ({meaning})", name, operation, meaning))
         }
         "{agent} {verb} {resource} of {service} (validate-all returned {code}, {meaning}): {words}; {parameters}" => {
-            let (agent, verb, resource) = (value("agent")?, value("verb")?, value("resource")?);
-            let (words, parameters) = (value("words")?, value("parameters")?);
+            let agent = value("agent")?;
+            let verb = value("verb")?;
+            let resource = value("resource")?;
+            let words = value("words")?;
+            let parameters = value("parameters")?;
             Some(sentence!(
                 "{agent} {verb} {resource}: {words}; {parameters}",
                 agent,
@@ -130,11 +135,13 @@ pub fn without_lines(text: &Text) -> Text {
                 sentence!("{what} {name} is defined twice", what = value("kind")?, name = value("name")?)
             }
             "{kind} {name} is defined inside a service (line {line}), not in <resources>" => {
-                let (kind, name) = (value("kind")?, value("name")?);
+                let kind = value("kind")?;
+                let name = value("name")?;
                 sentence!("{kind} {name} belongs to one service and is not shared", kind, name)
             }
             "{attribute}=\"{value}\" is also used in line {line}" => {
-                let (attribute, value) = (value("attribute")?, value("value")?);
+                let attribute = value("attribute")?;
+                let value = value("value")?;
                 sentence!("another resource also has {attribute}=\"{value}\"", attribute, value)
             }
             "address {address} already belongs to another machine (line {line})" => {

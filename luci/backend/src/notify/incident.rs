@@ -107,7 +107,8 @@ fn causes(incident: &Incident) -> Vec<String> {
 }
 
 fn outage_line(outage: &Outage, status: &ClusterStatus, now: i64) -> String {
-    let (name, since) = (bare(&outage.service), clock::text(outage.from));
+    let name = bare(&outage.service);
+    let since = clock::text(outage.from);
     if outage.until.is_none() {
         return format!("{name} has been down since {since}.");
     }

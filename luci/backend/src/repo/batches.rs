@@ -10,7 +10,8 @@ pub(super) async fn read<T, F>(limit: i64, select: impl Fn(Option<&T>, i64) -> F
 where
     F: Future<Output = Result<Vec<T>>>,
 {
-    let (mut rows, mut left) = (Vec::new(), limit);
+    let mut rows = Vec::new();
+    let mut left = limit;
     while left > 0 {
         let batch = select(rows.last(), left.min(BATCH)).await?;
         left = if i64::try_from(batch.len()) == Ok(BATCH) { left - BATCH } else { 0 };

@@ -79,7 +79,9 @@ impl Repo {
                 failed.map(|place| saved.results.get(&place).map_or_else(Text::default, |it| it.text.clone()));
             result = if failed.is_some() { DrillResult::Failed } else { DrillResult::Aborted };
         }
-        let (id, user, at) = (copy.id.clone(), copy.origin.clone(), clock::ms(saved.started));
+        let id = copy.id.clone();
+        let user = copy.origin.clone();
+        let at = clock::ms(saved.started);
         let ended_at = (result != DrillResult::Running).then(|| clock::ms(copy.received));
         let drill = Drill { id, cluster, user, at, caused_at, ended_at, result, report };
         self.add_drill(&drill).await?;

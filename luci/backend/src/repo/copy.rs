@@ -200,7 +200,8 @@ impl Repo {
     ) -> Result<()> {
         let names: Vec<&str> = columns.iter().map(|(name, _)| name.as_str()).collect();
         let places: Vec<String> = (1..=names.len()).map(|place| format!("${place}")).collect();
-        let (names, places) = (names.join(", "), places.join(", "));
+        let names = names.join(", ");
+        let places = places.join(", ");
         // The first columns are the key, which makes the row order stable.
         let order = (1..=columns.len()).map(|place| place.to_string()).collect::<Vec<_>>().join(", ");
         // Paginates by ID: with millions of events, an offset would reread all earlier rows.

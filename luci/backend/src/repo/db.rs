@@ -202,7 +202,8 @@ macro_rules! on {
                 $sqlite
             }
             (Values::Sqlite(values), StatementTarget::Tx(Tx::Sqlite(tx))) => {
-                let ($bound, $where) = (sqlx::query_with(sql, values), &mut **tx);
+                let $bound = sqlx::query_with(sql, values);
+                let $where = &mut **tx;
                 $sqlite
             }
             (Values::Postgres(values), StatementTarget::Pool(Pool::Postgres($where))) => {
@@ -210,7 +211,8 @@ macro_rules! on {
                 $postgres
             }
             (Values::Postgres(values), StatementTarget::Tx(Tx::Postgres(tx))) => {
-                let ($bound, $where) = (sqlx::query_with(sql, values), &mut **tx);
+                let $bound = sqlx::query_with(sql, values);
+                let $where = &mut **tx;
                 $postgres
             }
             _ => Err(sqlx::Error::Configuration("a statement for one database was run on another".into())),

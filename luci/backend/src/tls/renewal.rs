@@ -41,7 +41,8 @@ impl CertificateFiles {
 
     /// The last pair that matched, because a renewal replaces one file after the other.
     fn current(&self) -> Arc<CertifiedKey> {
-        let (mut last, now) = (self.last.lock().unwrap_or_else(PoisonError::into_inner), stamp(&self.paths));
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = stamp(&self.paths);
         if std::mem::replace(&mut last.0, now) != now {
             match read(&self.paths) {
                 Ok(renewed) => last.1 = renewed,

@@ -18,7 +18,8 @@ const WHILE_RUNNING: Duration = Duration::from_secs(2);
 type StoredRevisions = BTreeMap<String, (Revision, Progress)>;
 
 pub(super) async fn run(watcher: Arc<Watcher>) {
-    let (mut known, mut changes) = (StoredRevisions::new(), watcher.snapshot.subscribe());
+    let mut known = StoredRevisions::new();
+    let mut changes = watcher.snapshot.subscribe();
     // `None` while no member of a release with such copies reports.
     let marks = |snapshot: &super::Snapshot| Some(snapshot.live()?.evidence.as_ref()?.tasks.clone());
     loop {

@@ -56,7 +56,8 @@ async fn respond_here(app: &App, who: Principal, next: Result<NextPage, AppError
 }
 
 pub(in crate::http) async fn change_password(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
-    let (old, new) = (fields.raw("old").to_owned(), fields.raw("password").to_owned());
+    let old = fields.raw("old").to_owned();
+    let new = fields.raw("password").to_owned();
     // All sessions are logged out, including this one.
     let next = app.change_password(&who, old, new).await.map(|()| NextPage::Page("/login".into()));
     respond_here(&app, who, next).await

@@ -115,7 +115,8 @@ fn plain(
 }
 
 fn too_large() -> ProblemBody {
-    let (status, detail) = (StatusCode::PAYLOAD_TOO_LARGE, TOO_LARGE.to_owned());
+    let status = StatusCode::PAYLOAD_TOO_LARGE;
+    let detail = TOO_LARGE.to_owned();
     plain("too-large", status, "Request too large", detail, "Send less data, then try again.")
 }
 

@@ -142,7 +142,8 @@ async fn query_node(app: &App, fields: &Fields, page: &mut ImportPage) -> Result
 }
 
 async fn read_from_node(app: &App, mut page: ImportPage, fields: &Fields) -> Page {
-    let (host, port) = (fields.text("host").to_owned(), fields.text("port").to_owned());
+    let host = fields.text("host").to_owned();
+    let port = fields.text("port").to_owned();
     page.source = SourceForm { host, port, fingerprint: fields.optional("fingerprint") };
     match query_node(app, fields, &mut page).await {
         Ok(()) => render(&page),
@@ -162,7 +163,8 @@ async fn submit(app: &App, mut page: ImportPage, fields: &Fields) -> Page {
     let mut read = preview(fields, &page.files).await;
     match fields.text("do") {
         word @ ("create" | "take-over") => {
-            let (who, imported) = (&page.shell.who, (format, &read.import));
+            let who = &page.shell.who;
+            let imported = (format, &read.import);
             let begin = async {
                 if let ("take-over", Files::Pacemaker(files)) = (word, &page.files) {
                     let previewed = (files.clone(), &read.answers);

@@ -12,7 +12,8 @@ use crate::http::layout::page::{Page, at, form_errors, render, render_refused};
 use crate::http::session::PostedForm;
 
 async fn page(app: &App, who: Principal, cluster: &Cluster) -> Result<ManagersPage, PageError> {
-    let ((shell, head), pairings) = (frame(app, who, cluster, "nodes").await?, app.managers(cluster).await?);
+    let (shell, head) = frame(app, who, cluster, "nodes").await?;
+    let pairings = app.managers(cluster).await?;
     Ok(ManagersPage {
         shell,
         head,

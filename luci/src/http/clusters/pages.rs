@@ -39,7 +39,9 @@ pub(in crate::http) async fn clusters(
 ) -> Page {
     let panel = clusters_panel(&app, &who, &asked).await?;
     let mut shell = shell(&app, who, "Manage clusters", "clusters").await?;
-    let (q, only, tag) = (encode(&asked.q), encode(&asked.only), encode(&asked.tag));
+    let q = encode(&asked.q);
+    let only = encode(&asked.only);
+    let tag = encode(&asked.tag);
     shell.live = shell.live.map(|live| format!("{live}&q={q}&only={only}&tag={tag}"));
     render(&ClustersPage { shell, clusters: panel, query: asked.q })
 }

@@ -27,7 +27,8 @@ async fn review_page(
     let review = app.review(&who, cluster).await?;
     let (predictions, weak_points) =
         tokio::join!(Box::pin(draft_prediction(app, &who, cluster)), Box::pin(app.draft_weak_points(&who, cluster)));
-    let (predictions, weak_points) = (predictions?, DraftWeakPoints::new(weak_points?));
+    let predictions = predictions?;
+    let weak_points = DraftWeakPoints::new(weak_points?);
     let (shell, head) = frame(app, who, cluster, "configure").await?;
     let parse = |text: &str| model::conf::Document::parse(text).0;
     Ok(ReviewPage {

@@ -160,7 +160,8 @@ async fn effect(app: &App, cluster: &Cluster, now: &StoredConf, next: &StoredCon
     let of_service = |delta: &ServiceDelta| {
         let service = delta.name.bare();
         let names = |names: &[ResourceName]| Vec::from_iter(names.iter().map(ToString::to_string)).join(", ");
-        let (stop, start) = (names(&delta.tree.stop), names(&delta.tree.start));
+        let stop = names(&delta.tree.stop);
+        let start = names(&delta.tree.start);
         Some(match delta.change {
             ServiceChange::Removed => sentence!("{service} will stop and be removed.", service),
             ServiceChange::Added { starts: true } => sentence!("{service} will start.", service),
@@ -186,7 +187,8 @@ pub(in crate::http) async fn confirm_bring_back(
     cluster: Cluster,
     Path((_, version)): Path<(String, u64)>,
 ) -> Page {
-    let (old, now) = (stored(&app, &cluster, version).await?, app.current_conf(&cluster).await?.stored);
+    let old = stored(&app, &cluster, version).await?;
+    let now = app.current_conf(&cluster).await?.stored;
     let later = app.repo.confs(cluster.id).await?.into_iter().filter(|it| it.accepted && it.version > old.version);
     let (heading, button, back) = match later.count() {
         1 => (sentence!("Undo “{change}”?", change = now.message), sentence!("Undo"), at(&cluster, "")),
@@ -271,7 +273,8 @@ pub(in crate::http) async fn text_form(State(app): State<App>, who: Principal, c
 /// would undo that change.
 fn edited_text(fields: &Fields, edited: &str, before: Option<&StoredConf>) -> Result<String, AppError> {
     let Some(before) = before else { return Ok(edited.to_owned()) };
-    let (opened, base) = (fields.text("digest"), fields.base()?.version);
+    let opened = fields.text("digest");
+    let base = fields.base()?.version;
     // Another version is refused with the name of its author when the text is saved.
     if base == before.version && !opened.is_empty() && opened != model::conf::digest(&before.text).0 {
         let text = "your draft has changed since you opened this page; reload the page and try again";

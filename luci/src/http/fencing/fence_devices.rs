@@ -128,7 +128,8 @@ pub(in crate::http) async fn create(
     cluster: Cluster,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    let (name, agent) = (fields.text("name").to_owned(), fields.text("agent").to_owned());
+    let name = fields.text("name").to_owned();
+    let agent = fields.text("agent").to_owned();
     let attributes = new_attributes(&fields);
     let result = async {
         check_agent(&agent)?;

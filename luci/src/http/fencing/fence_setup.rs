@@ -74,9 +74,11 @@ async fn page(
     errors: FormErrors,
 ) -> Result<FenceSetupPage, PageError> {
     let known = known(app, &who, &cluster.name).await?;
-    let (conf, hardware) = (&known.conf, app.fence_hardware(cluster).await?);
+    let conf = &known.conf;
+    let hardware = app.fence_hardware(cluster).await?;
     let row = |node: &Node| {
-        let (field, own) = (address_field(node), hardware.get(&node.name).and_then(|it| it.board.clone()));
+        let field = address_field(node);
+        let own = hardware.get(&node.name).and_then(|it| it.board.clone());
         let address = sent.map_or_else(|| own.clone().unwrap_or_default(), |fields| fields.text(&field).to_owned());
         BoardRow { node: node.name.to_string(), is_own: own.as_ref() == Some(&address), field, address }
     };

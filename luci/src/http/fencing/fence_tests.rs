@@ -111,7 +111,8 @@ async fn due_nodes(app: &App, cluster: &Cluster) -> Result<Vec<String>, AppError
 }
 
 async fn all_page(app: &App, who: Principal, cluster: &Cluster, errors: FormErrors) -> Result<ConfirmPage, PageError> {
-    let (nodes, conf) = (due_nodes(app, cluster).await?, app.known_conf(cluster.id).await?);
+    let nodes = due_nodes(app, cluster).await?;
+    let conf = app.known_conf(cluster.id).await?;
     let heading = Text::from(sentence!("Test the fencing of {nodes}", nodes = nodes.join(", ")));
     let mut paragraphs = vec![
         "One node after the other hands over its services, is powered off by its fence device, and must reboot. The \

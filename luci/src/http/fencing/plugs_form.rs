@@ -79,7 +79,8 @@ impl PlugForm {
             }
             _ => return Ok(None),
         };
-        let (agent, has_guests) = (agent.to_owned(), !row.agents.is_empty());
+        let agent = agent.to_owned();
+        let has_guests = !row.agents.is_empty();
         Ok(Some(Self { agent, login, options, nodes, addresses, plugs, has_guests, lists: Vec::new() }))
     }
 
@@ -167,8 +168,8 @@ impl PlugForm {
             plug.required = !list.guests.is_empty();
             if plug.required {
                 let guests = list.guests.iter().map(|guest| (guest.plug.clone(), guest.label().into()));
-                (plug.widget, plug.choices) =
-                    (Widget::Options, std::iter::once(Default::default()).chain(guests).collect());
+                plug.widget = Widget::Options;
+                plug.choices = std::iter::once(Default::default()).chain(guests).collect();
             }
             if let Some(guest) = list.named(node).filter(|_| plug.value.is_empty()) {
                 plug.value.clone_from(&guest.plug);

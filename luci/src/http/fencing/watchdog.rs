@@ -61,7 +61,8 @@ pub(in crate::http) async fn show(State(app): State<App>, who: Principal, cluste
 
 /// Empty values stand for the defaults.
 fn settings(fields: &Fields) -> Result<Attributes, AppError> {
-    let (timeout, path) = (fields.text(TIMEOUT), fields.text(DEVICE));
+    let timeout = fields.text(TIMEOUT);
+    let path = fields.text(DEVICE);
     if !timeout.is_empty() && watchdog::parse_timeout_s(timeout).is_none() {
         let text = sentence!("enter {min} to {max} seconds", min = TIMEOUT_S_MIN, max = TIMEOUT_S_MAX);
         return Err(AppError::field(TIMEOUT, text));

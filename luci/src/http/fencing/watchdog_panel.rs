@@ -9,7 +9,8 @@ use crate::http::layout::error::PageError;
 use crate::http::layout::page::{at, snapshot};
 
 pub(in crate::http) async fn panel(app: &App, cluster: &Cluster) -> Result<WatchdogPanel, AppError> {
-    let (conf, proofs) = (app.known_conf(cluster.id).await?, app.method_standings(cluster, None).await?);
+    let conf = app.known_conf(cluster.id).await?;
+    let proofs = app.method_standings(cluster, None).await?;
     Ok(WatchdogPanel::new(at(cluster, ""), conf.as_deref(), snapshot(app, cluster).live(), &proofs))
 }
 

@@ -103,7 +103,8 @@ fn describe_all(changes: &[PredictedChange], events: &[Event]) -> Vec<Text> {
 }
 
 fn describe(change: &PredictedChange, downtime_ms: Option<i64>) -> Option<Text> {
-    let (service, owner) = (change.service.bare(), change.from.1.as_ref()?);
+    let service = change.service.bare();
+    let owner = change.from.1.as_ref()?;
     match (&change.to.1, downtime_ms.map(seconds)) {
         (None, _) => Some(sentence!("{service} will stop and stay down.", service).into()),
         (Some(node), _) if node == owner => None,
@@ -116,18 +117,21 @@ fn describe(change: &PredictedChange, downtime_ms: Option<i64>) -> Option<Text> 
 
 /// The services that their failover domain would move to these nodes when they join.
 pub(in crate::http) async fn of_joining(app: &App, cluster: &Cluster, nodes: &[String]) -> Result<Vec<Text>, AppError> {
-    let (snapshot, conf) = (app.watchers.snapshot_or_unknown(cluster), app.known_conf(cluster.id).await?);
+    let snapshot = app.watchers.snapshot_or_unknown(cluster);
+    let conf = app.known_conf(cluster.id).await?;
     let (Some(status), Some(conf)) = (snapshot.live(), conf) else { return Ok(Vec::new()) };
     let joins = |node: &NodeStatus| !node.standby && nodes.iter().any(|name| name == node.name.as_str());
     let is_online = |node: &&NodeStatus| joins(node) || (node.member == Membership::Member && !node.standby);
     let online: Vec<NodeId> = status.nodes.iter().filter(is_online).map(|node| node.id).collect();
     let failback = |service: &ServiceStatus| {
-        let (own, owner) = (conf.service(&service.name)?, status.node(service.owner.as_ref()?)?.id);
+        let own = conf.service(&service.name)?;
+        let owner = status.node(service.owner.as_ref()?)?.id;
         let rating = |node: NodeId| {
             level(&conf, own, node, RatingContext { online: &online, owner: Some(owner), running: true })
         };
         let best = status.nodes.iter().filter(|node| joins(node)).max_by_key(|node| rating(node.id))?;
-        let (service, node) = (service.name.bare(), &best.name);
+        let service = service.name.bare();
+        let node = &best.name;
         (rating(best.id) > rating(owner))
             .then(|| Text::from(sentence!("{service} will move to {node}.", service, node)))
     };

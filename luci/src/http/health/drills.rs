@@ -55,8 +55,8 @@ async fn list_page(
     let owned = snapshot.live().into_iter().flat_map(|status| &status.services).filter(|one| one.owner.is_some());
     let services = owned.map(|one| (one.name.to_string(), one.name.bare().to_owned())).collect();
     let first = app.drill_obstacle(cluster).await?.map(|problem| problem.kind);
-    let (is_fencing_untested, is_risk) =
-        (first == Some(ProblemKind::FencingUntested), first.is_some_and(|kind| kind.can_be_accepted()));
+    let is_fencing_untested = first == Some(ProblemKind::FencingUntested);
+    let is_risk = first.is_some_and(|kind| kind.can_be_accepted());
     Ok(DrillsPage {
         verdict: VerdictPanel::new(&who, &cluster.name, &snapshot),
         shell,

@@ -71,7 +71,8 @@ pub(in crate::http) async fn bundle(
     cluster: Cluster,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    let (since, until) = (fields.text("since"), fields.text("until"));
+    let since = fields.text("since");
+    let until = fields.text("until");
     match app.support_bundle(&who, &cluster, since, until).await {
         Ok(archive) => Ok(saved(archive)),
         Err(error) => render_refused(&bundle_page(&app, who, &cluster, (since, until), form_errors(error)?).await?),

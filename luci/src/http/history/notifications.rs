@@ -72,9 +72,11 @@ fn chosen<T: serde::de::DeserializeOwned + Default>(word: &str) -> T {
 }
 
 fn sent_channel(fields: &Fields) -> NewChannel {
-    let (authority, text) = (fields.text("authority").to_owned(), |name| fields.text(name).to_owned());
+    let authority = fields.text("authority").to_owned();
+    let text = |name| fields.text(name).to_owned();
     let target = if fields.text("kind") == "webhook" {
-        let (format, token) = (chosen::<Format>(fields.text("format")), text("token"));
+        let format = chosen::<Format>(fields.text("format"));
+        let token = text("token");
         Target::Webhook(Webhook {
             url: text("url"),
             format,

@@ -9,7 +9,8 @@ use crate::http::layout::error::PageError;
 const MESSAGES: i64 = 30;
 
 pub(in crate::http) async fn notifications_panel(app: &App, who: &Principal) -> Result<NotificationsPanel, PageError> {
-    let (channels, clusters) = (app.repo.channels().await?, app.repo.clusters().await?);
+    let channels = app.repo.channels().await?;
+    let clusters = app.repo.clusters().await?;
     let notices = app.repo.recent_notices(MESSAGES).await?;
     Ok(NotificationsPanel::new(who.csrf(), &channels, notices, &clusters))
 }

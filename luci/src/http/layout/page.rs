@@ -175,7 +175,8 @@ fn object(command: &Command) -> Text {
 
 /// The message for an accepted request.
 fn under_way(command: &Command) -> Sentence {
-    let (verb, object) = (command.verb(), object(command));
+    let verb = command.verb();
+    let object = object(command);
     match command {
         Command::Enable { on: Some(node), .. } => sentence!("Starting {object} on {node}…", object, node),
         Command::Enable { on: None, .. } => sentence!("Starting {object}…", object),
@@ -198,7 +199,8 @@ pub(in crate::http) fn request_flash(request: &StoredRequest) -> Flash {
 }
 
 fn progress(request: &StoredRequest) -> (&'static str, Sentence) {
-    let (verb, object) = (request.command.verb(), object(&request.command));
+    let verb = request.command.verb();
+    let object = object(&request.command);
     let text = request.text.clone().unwrap_or_default();
     match request.state {
         RequestState::Sending => (

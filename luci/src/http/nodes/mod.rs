@@ -28,7 +28,8 @@ pub(super) async fn nodes(
     Query(filter): Query<Filter>,
 ) -> Page {
     let (shell, head, list) = framed(&app, who, &cluster, ("nodes", "connectivity,usage"), &filter).await?;
-    let (snapshot, conf) = (snapshot(&app, &cluster), known_conf(&app, &cluster).await?);
+    let snapshot = snapshot(&app, &cluster);
+    let conf = known_conf(&app, &cluster).await?;
     let connectivity = ConnectivityPanel::new(&snapshot, conf.as_deref());
     render(&NodesPage { shell, head, list, connectivity, usage: UsagePanel::new(&snapshot, conf.as_deref()) })
 }

@@ -40,7 +40,8 @@ pub(in crate::http) async fn graphs_panel(
     name: &str,
     hours: Option<i64>,
 ) -> Result<GraphsPanel, PageError> {
-    let (node, now) = (app.node(cluster, name).await?, clock::now_ms());
+    let node = app.node(cluster, name).await?;
+    let now = clock::now_ms();
     let history = app.repo.usage_of(node.id, now).await?;
     Ok(GraphsPanel::new(snapshot(app, cluster).nodes.get(&node.name), &history, now, hours))
 }

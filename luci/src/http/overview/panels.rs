@@ -77,8 +77,10 @@ pub(in crate::http) async fn tiles_panel(
     if !TilesPanel::are_shown(snapshot) {
         return Ok(TilesPanel { root, tiles: None });
     }
-    let (conf, month) = (app.known_conf(cluster.id).await?, app.month(cluster).await?);
-    let (incidents, events) = (app.recent_incidents(cluster).await?, app.latest_events(cluster).await?);
+    let conf = app.known_conf(cluster.id).await?;
+    let month = app.month(cluster).await?;
+    let incidents = app.recent_incidents(cluster).await?;
+    let events = app.latest_events(cluster).await?;
     let sources = Sources {
         conf: conf.as_deref(),
         month: &month,

@@ -41,7 +41,8 @@ pub(in crate::http) async fn domains(
 
 /// `None` if the domain has been deleted meanwhile.
 async fn status(app: &App, who: &Principal, cluster: &Cluster, name: &str) -> Result<Option<DomainStatus>, PageError> {
-    let (snapshot, moves) = (snapshot(app, cluster), moves_panel(app, who, cluster, name).await?);
+    let snapshot = snapshot(app, cluster);
+    let moves = moves_panel(app, who, cluster, name).await?;
     let sources = sources(app, who, cluster, &snapshot).await?;
     let services = services_of(&sources, name);
     Ok(OrderPanel::new(&sources, name).map(|order| DomainStatus { moves, order, services, if_lost: None }))
@@ -262,7 +263,8 @@ pub(in crate::http) async fn edit_domain(
         return preview_domain(&app, who, &cluster.name, Some(&name), &fields).await;
     }
     let result = async {
-        let (base, domain) = (fields.base()?, sent_domain(&fields)?);
+        let base = fields.base()?;
+        let domain = sent_domain(&fields)?;
         let make = |current: &CurrentConf| {
             let domain = with_written_priorities(&current.loaded.document, &name, domain.clone());
             Ok(vec![Edit::SetDomain { name: name.as_str().into(), domain }])

@@ -54,7 +54,8 @@ async fn page(
     sent: &Fields,
     errors: FormErrors,
 ) -> Result<PlacementPage, PageError> {
-    let (conf, snapshot) = (&known.conf, snapshot(app, &known.cluster));
+    let conf = &known.conf;
+    let snapshot = snapshot(app, &known.cluster);
     let line = |rule: &PlacementRule| RuleLine {
         text: rule.sentence().into(),
         value: serde_json::to_string(rule).unwrap_or_default(),

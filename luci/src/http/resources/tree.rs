@@ -102,7 +102,8 @@ pub(crate) async fn add_resource_form(
         let above_name = above.map_or(name.as_str().into(), |spec| {
             sentence!("{what} {name}", what = kind_title(&spec.kind), name = spec_name(spec)).into()
         });
-        let (shared, expected) = (choices(&known.conf), above.map(tree::identity).unwrap_or_default());
+        let shared = choices(&known.conf);
+        let expected = above.map(tree::identity).unwrap_or_default();
         let page = choice_page(&app, who, &known, "services", new.q).await?;
         let page = KindsPage {
             heading: add_heading(above_name),
@@ -143,7 +144,8 @@ async fn new_page(
     let root = service_address(&known.cluster, service.as_str());
     let mut page = form::page(app, who, known, "services", subject, errors).await?;
     page.hidden.extend(spot.at.map(|at| ("at".to_owned(), at.to_string())));
-    let (title, name) = (page.title.clone(), service);
+    let title = page.title.clone();
+    let name = service;
     Ok(ResourcePage {
         heading: sentence!("Add to {name}: {title}", name, title).into(),
         action: format!("{root}/add-resource"),
@@ -266,7 +268,8 @@ async fn place_page(
     let page = form::page(app, who, known, "services", subject, errors).await?;
     let own = subject.attributes.get("name").map_or("", String::as_str);
     let page = balancer::with_state(app, &cluster, Some(service), own, page).await?;
-    let (title, name) = (page.title.clone(), service);
+    let title = page.title.clone();
+    let name = service;
     Ok(ResourcePage {
         heading: sentence!("{title} in {name}", title, name).into(),
         action: format!("{root}/resources/{place}"),

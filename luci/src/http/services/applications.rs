@@ -97,7 +97,8 @@ fn change(FormSubject { form, service, folder }: &FormSubject, fields: &Fields) 
         }
         Form::RemoveApplication => ReviewedChange::RemoveApplication(service.clone(), text("project")),
         Form::AddFolder => {
-            let (mountpoint, service) = (text("mountpoint"), service.to_string());
+            let mountpoint = text("mountpoint");
+            let service = service.to_string();
             ReviewedChange::AddFolder(NewFolder {
                 name,
                 mountpoint,

@@ -125,7 +125,9 @@ async fn save_settings(
     Path((_, service)): ServicePath,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    let (name, known, sent) = (ServiceName::parse(&service), known(&app, &who, &cluster.name).await?, entries(&fields));
+    let name = ServiceName::parse(&service);
+    let known = known(&app, &who, &cluster.name).await?;
+    let sent = entries(&fields);
     let changed = without_present_login(sent.clone(), find(&known, &name)?.1);
     let (review, errors) = match Box::pin(app.set_backups(&who, &cluster, &name, &changed)).await {
         Ok((_, Some(task))) => return Ok(to_task(&task)),
@@ -239,7 +241,9 @@ async fn restore(
     Path((_, service)): ServicePath,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    let (name, is_test, backup) = (ServiceName::parse(&service), is_test(&uri), entries(&fields));
+    let name = ServiceName::parse(&service);
+    let is_test = is_test(&uri);
+    let backup = entries(&fields);
     let mut entries = RestoreEntries {
         time: fields.text("a-time").into(),
         node: fields.text("a-node").into(),
@@ -247,7 +251,8 @@ async fn restore(
         clone: fields.checked("clone"),
         backup,
     };
-    let (mut errors, mut shown) = (FormErrors::default(), None);
+    let mut errors = FormErrors::default();
+    let mut shown = None;
     match app.review_restore(&cluster, &name, &entries, is_test).await {
         Ok((RestoreReview { review, periods, .. }, plan)) => {
             let is_accepted = fields.text("accept") == digest(&review);
@@ -269,7 +274,8 @@ async fn restore(
     let known = known(&app, &who, &cluster.name).await?;
     let mut page = restore_page(&app, who, &known, (&name, is_test), &entries).await?;
     if let Some((review, periods)) = shown {
-        (page.review, page.periods) = (Some(review), periods);
+        page.review = Some(review);
+        page.periods = periods;
     }
     page.repository.offer_replacement(page.review.as_ref());
     page.errors = errors;

@@ -57,7 +57,8 @@ pub(super) async fn remove(
     Path((_, service)): Path<(String, String)>,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    let (name, node) = (ServiceName::parse(&service), fields.text("node"));
+    let name = ServiceName::parse(&service);
+    let node = fields.text("node");
     let primary = app.primary_of(&cluster, &name);
     let message = sentence!("copy of {name} removed from {node}", name = name.bare(), node);
     let done = app.change_conf(&who, &cluster, fields.base()?, &message, |current| {
@@ -74,7 +75,8 @@ pub(super) async fn restart_form(
     Path((_, service)): Path<(String, String)>,
 ) -> Page {
     let service = ServiceName::parse(&service);
-    let (restart, name) = (app.plan_restart(&cluster, &service).await?, service.bare());
+    let restart = app.plan_restart(&cluster, &service).await?;
+    let name = service.bare();
     let nodes: Vec<&str> = restart.nodes.iter().map(NodeName::as_str).collect();
     let mut paragraphs: Vec<Text> = vec![
         sentence!("The servers restart in this order: {nodes}.", nodes = nodes.join(", ")).into(),
@@ -159,7 +161,8 @@ async fn repair_page(
     repair: Repair,
     (service, node): (&ServiceName, &str),
 ) -> Result<ConfirmPage, PageError> {
-    let (command, name) = (repair.command(service.clone(), node)?, service.bare());
+    let command = repair.command(service.clone(), node)?;
+    let name = service.bare();
     let snapshot = snapshot(app, cluster);
     let database = snapshot.live().and_then(|status| status.service(service)?.database.as_deref());
     let (heading, paragraphs): (Text, Vec<Text>) = match repair {
@@ -213,7 +216,9 @@ pub(super) async fn repair(
     Path((_, service)): Path<(String, String)>,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    let (repair, name, node) = (repair_of(&uri)?, ServiceName::parse(&service), fields.text("node"));
+    let repair = repair_of(&uri)?;
+    let name = ServiceName::parse(&service);
+    let node = fields.text("node");
     if let Some(error) = repair.confirmation(&name, node).and_then(|wanted| fields.name_error(wanted)) {
         let page = repair_page(&app, who, &cluster, repair, (&name, node)).await?;
         return render_refused(&ConfirmPage { error: Some(error), ..page });

@@ -222,7 +222,8 @@ async fn copy_page(
     };
     let (shell, head) = frame(app, who, cluster, "services").await?;
     let shown = review.as_ref().map(|review| ReviewPart::new(review, replace));
-    let (service, node) = (name.bare().to_owned(), node.to_owned());
+    let service = name.bare().to_owned();
+    let node = node.to_owned();
     let page = NewCopyPage { shell, head, service, node, root, review: shown, errors };
     let is_refused = !is_usable(review.as_ref()) && !matches!(accepted, AcceptedReview::Nothing);
     if is_refused { render_refused(&page) } else { render(&page) }

@@ -89,7 +89,8 @@ async fn every_node_page(
     errors: FormErrors,
 ) -> Result<EveryNodePage, PageError> {
     let (shell, head) = frame(app, who, &known.cluster, "services").await?;
-    let (name, unit) = (fields.text("name").to_owned(), fields.text("unit").to_owned());
+    let name = fields.text("name").to_owned();
+    let unit = fields.text("unit").to_owned();
     Ok(EveryNodePage { shell, head, name, unit, base: known.base(), errors })
 }
 
@@ -113,7 +114,9 @@ pub(crate) async fn create_form(
             .await;
     }
     let known = known(&app, &who, &cluster.name).await?;
-    let (fields, outline, errors) = (Fields::default(), Outline::default(), FormErrors::default());
+    let fields = Fields::default();
+    let outline = Outline::default();
+    let errors = FormErrors::default();
     if new.copies.is_some() {
         return render(&every_node_page(&app, who, &known, &fields, errors).await?);
     }
@@ -132,7 +135,8 @@ pub(crate) async fn create(State(app): State<App>, cluster: Cluster, PostedForm 
         ))
         .await;
     }
-    let (known, mut outline) = (known(&app, &who, &cluster.name).await?, Outline::read(&fields)?);
+    let known = known(&app, &who, &cluster.name).await?;
+    let mut outline = Outline::read(&fields)?;
     let stepped = fields.checked("step").then(|| outline.step(&fields, &known));
     let entered = SubmittedForm { form: sent_form(&fields, &known), fields: &fields, outline: &outline };
     if let Some(stepped) = stepped {
@@ -159,7 +163,8 @@ async fn save(
     fields: &Fields,
     outline: &Outline,
 ) -> Result<NextPage, AppError> {
-    let (bare, cluster) = (fields.text("name"), &known.cluster);
+    let bare = fields.text("name");
+    let cluster = &known.cluster;
     check_service_name(bare)?;
     let name = ServiceName::from(format!("service:{bare}"));
     let attributes = service_attributes(fields)?.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
@@ -169,7 +174,9 @@ async fn save(
             fields.optional("unit").ok_or_else(|| AppError::field("unit", "enter the name of a systemd unit"))?;
         app.check_program(cluster, "unit", &unit).await?;
         let attributes = [("name".to_owned(), bare.to_owned()), ("unit".to_owned(), unit)].into();
-        let (kind, actions, children) = ("systemd".to_owned(), Vec::new(), Vec::new());
+        let kind = "systemd".to_owned();
+        let actions = Vec::new();
+        let children = Vec::new();
         service.resources.push(ResourceSpec { kind, reference: None, attributes, actions, children });
     }
     let all = edits(app, known, fields, outline, service).await?;
@@ -193,7 +200,8 @@ pub(crate) async fn edit(
 ) -> Page {
     let name = ServiceName::parse(&service);
     let result = async {
-        let (base, attributes) = (fields.base()?, service_attributes(&fields)?);
+        let base = fields.base()?;
+        let attributes = service_attributes(&fields)?;
         let make = |current: &CurrentConf| {
             let mut attributes = attributes.clone();
             let stored = current.loaded.conf.as_ref().and_then(|conf| conf.service(&name));

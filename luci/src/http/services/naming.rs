@@ -51,7 +51,8 @@ pub(crate) async fn rename(
     Path((_, service)): Path<(String, String)>,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    let (name, to) = (ServiceName::parse(&service), fields.text("name"));
+    let name = ServiceName::parse(&service);
+    let to = fields.text("name");
     let message = sentence!("{name} renamed to {to}", name = name.bare(), to);
     let result = async {
         let edit = rename_and_copy::rename(&name, to)?;
@@ -104,7 +105,8 @@ pub(crate) async fn copy(
     Path((_, service)): Path<(String, String)>,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    let (name, to) = (ServiceName::parse(&service), fields.text("name"));
+    let name = ServiceName::parse(&service);
+    let to = fields.text("name");
     let mut values = CopyValues::new();
     for (id, value) in fields.prefixed("resource-") {
         if let Some((place, key)) = id.split_once('-') {

@@ -91,7 +91,8 @@ pub(in crate::http) async fn containers_card(
         }
         Err(error) => Err(sentence!("The containers are unknown: {why}", why = error.text()).into()),
     };
-    let (operator, administrator) = (who.may_operate(service), who.may(Role::Administrator));
+    let operator = who.may_operate(service);
+    let administrator = who.may(Role::Administrator);
     Ok(Some(ContainersCard { found, path: service_address(cluster, name.as_str()), operator, administrator }))
 }
 

@@ -92,7 +92,8 @@ pub(crate) async fn request(
 pub(crate) async fn lock(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
     let command = if fields.text("verb") == "unlock" { Command::Unlock } else { Command::Lock };
     if let Some(effect) = effect(&fields, std::slice::from_ref(&command)) {
-        let (action, back) = (at(&cluster, "/lock"), at(&cluster, ""));
+        let action = at(&cluster, "/lock");
+        let back = at(&cluster, "");
         let commands = &[command];
         return confirm(&app, who, &cluster, UnconfirmedRequests { effect, commands, fields: &fields, action, back })
             .await;

@@ -98,7 +98,8 @@ pub(crate) async fn change_several(
     }
     let message = sentence!("tags of several services changed");
     let result = async {
-        let (add, remove) = (tags::parse("add", fields.text("add"))?, services::tags::read(fields.text("remove")));
+        let add = tags::parse("add", fields.text("add"))?;
+        let remove = services::tags::read(fields.text("remove"));
         let edits = |current: &CurrentConf| tags::change(current, &services, &add, &remove);
         app.change_conf(&who, &cluster, fields.base()?, &message, edits).await
     };

@@ -49,8 +49,8 @@ pub(crate) async fn rehearse_form(
     let relocate = |node: &NodeName| Command::Relocate { service: service.clone(), to: Some(node.clone()) };
     let moves: Vec<Command> = nodes.iter().map(relocate).collect();
     paragraphs.extend(failed_trials(&app, &cluster, &moves));
-    let (heading, back) =
-        (Text::from(sentence!("Move drill of {name}", name)), service_address(&cluster, service.as_str()));
+    let heading = Text::from(sentence!("Move drill of {name}", name));
+    let back = service_address(&cluster, service.as_str());
     render(&ConfirmPage {
         commands: moves.iter().map(management::formats::commands::of_request).collect(),
         shell: form_shell(&app, who, &cluster, &heading, "services").await?,

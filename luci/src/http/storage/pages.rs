@@ -126,7 +126,8 @@ pub(in crate::http) async fn change_storage(
         }
     };
     let page = page(&app, who, &cluster, form).await?;
-    let (portal, target) = (fields.text("portal").to_owned(), fields.text("target").to_owned());
+    let portal = fields.text("portal").to_owned();
+    let target = fields.text("target").to_owned();
     let targets = Some(vec![target]).filter(|_| !portal.is_empty());
     let user = fields.text("user").to_owned();
     let drbd_form = match &plan {

@@ -60,7 +60,9 @@ impl Badge {
 impl fmt::Display for Badge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The icon of each kind has the name of its class (templates/layout/icons.html).
-        let (class, word, label) = (self.kind.class(), self.word, Html::said(self.label()));
+        let class = self.kind.class();
+        let word = self.word;
+        let label = Html::said(self.label());
         write!(f, r#"<span class="badge {class}" data-state="{word}">"#)?;
         write!(f, r##"<svg aria-hidden="true"><use href="#i-{class}"/></svg><span>{label}</span></span>"##)
     }

@@ -57,8 +57,10 @@ fn move_ending(own: &[usize], events: &[Event]) -> Option<Move> {
     if event(place + 1).is_some_and(|it| it.kind == "request-accepted" && stopping.at - it.at <= PAUSE_MAX_MS) {
         place += 1;
     }
-    let (from, to) = (node_in(&stopping.text)?, node_in(&started.text)?);
-    let (service, time) = (bare(&started.subject), seconds(started.at - stopping.at));
+    let from = node_in(&stopping.text)?;
+    let to = node_in(&started.text)?;
+    let service = bare(&started.subject);
+    let time = seconds(started.at - stopping.at);
     let text = match from == to {
         true => sentence!("{service} restarted on {to} in {time}", service, to, time),
         false => sentence!("{service} moved from {from} to {to} in {time}", service, from, to, time),

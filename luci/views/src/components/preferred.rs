@@ -30,7 +30,8 @@ pub struct Move {
 
 impl Move {
     pub fn text(&self) -> Text {
-        let (domain, node) = (&self.domain, &self.to);
+        let domain = &self.domain;
+        let node = &self.to;
         Text::from(match self.services.as_slice() {
             [(service, owner)] => {
                 let service = service.bare();
@@ -84,7 +85,8 @@ fn better_node(
     occupancy: &Occupancy<'_>,
     service: &ServiceStatus,
 ) -> Option<NodeName> {
-    let (status, own) = (snapshot.live()?, conf.service(&service.name)?);
+    let status = snapshot.live()?;
+    let own = conf.service(&service.name)?;
     let owner = status.node(service.owner.as_ref()?)?.id;
     let can_take_over = |node: &&NodeStatus| {
         let mut trials = service.evidence.iter().flat_map(|evidence| &evidence.standbys);

@@ -42,7 +42,10 @@ pub struct SchemaFormInput<'a> {
 impl SchemaFormInput<'_> {
     /// Builds the form; `place` decides where each parameter appears.
     pub fn form(self, place: impl Fn(&Parameter) -> FormSection) -> AttributeForm {
-        let (mut required, mut common, mut advanced, mut older) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut required = Vec::new();
+        let mut common = Vec::new();
+        let mut advanced = Vec::new();
+        let mut older = Vec::new();
         for parameter in &self.schema.parameters {
             let set = self.is_set(&parameter.name);
             let place = match place(parameter) {

@@ -99,7 +99,8 @@ impl ChecksPanel {
         };
         let mut solved: Vec<&StoredFinding> = checks.findings.iter().filter(|one| one.is_solved()).collect();
         solved.sort_by_key(|one| std::cmp::Reverse(one.ended_at));
-        let (running, schedule) = (checks.is_running(now), checks.schedule.as_ref());
+        let running = checks.is_running(now);
+        let schedule = checks.schedule.as_ref();
         Self {
             cluster: cluster.to_owned(),
             csrf: who.csrf().to_owned(),

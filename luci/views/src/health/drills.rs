@@ -111,7 +111,8 @@ pub fn announcement(plan: &DrillReport) -> Vec<Text> {
     };
     let mut paragraphs = vec![Text::from(action)];
     for line in &plan.services {
-        let (service, effect) = (line.name.bare(), effect(&line.predicted, line));
+        let service = line.name.bare();
+        let effect = effect(&line.predicted, line);
         paragraphs.push(Text::from(match line.clients {
             DrillClients::NoCheck => {
                 sentence!("Prediction: {service} {effect}. It has no client check to measure with.", service, effect)

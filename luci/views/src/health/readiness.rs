@@ -56,7 +56,8 @@ impl VerdictPanel {
             },
             Some(Severity::Error) => Badge { kind: Kind::Bad, ..badge(ReadinessStatus::No) },
         };
-        let (exception, cluster) = (overall.and_then(|answer| answer.exception()), cluster.to_owned());
+        let exception = overall.and_then(|answer| answer.exception());
+        let cluster = cluster.to_owned();
         let may_rehearse = who.may(Role::Administrator);
         let caveat = snapshot.live().and_then(caveat).map(Text::from);
         Self { cluster, may_rehearse, badge, exception, sentence: health.headline, caveat, rows, left_out }

@@ -47,7 +47,8 @@ impl AuditLine {
 pub fn audit_csv(entries: &[AuditEntry]) -> String {
     let mut text = String::from("at,user,address,cluster,action,object,detail,result\r\n");
     for entry in entries {
-        let (at, cluster) = (backend::clock::iso_text(entry.at), entry.cluster.as_deref().unwrap_or_default());
+        let at = backend::clock::iso_text(entry.at);
+        let cluster = entry.cluster.as_deref().unwrap_or_default();
         let AuditEntry { user_name, address, action, object, detail, result, .. } = entry;
         let cells: [&str; 8] = [&at, user_name, address, cluster, action, object, detail, result];
         text.push_str(&cells.map(cell).join(","));

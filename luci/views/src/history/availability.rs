@@ -99,7 +99,8 @@ fn column(place: i64, from: i64, spent: &TimeSpent) -> Column {
     let all = spent.known_ms();
     let share = |ms: i64| if all > 0 { ms * HEIGHT / all } else { 0 };
     let down = |ms: i64| if ms > 0 { share(ms).max(HEIGHT_MIN) } else { 0 };
-    let (unplanned, planned) = (down(spent.unplanned_ms), down(spent.planned_ms));
+    let unplanned = down(spent.unplanned_ms);
+    let planned = down(spent.planned_ms);
     let planned = planned.min(HEIGHT - unplanned);
     let up = if spent.up_ms > 0 { HEIGHT - unplanned - planned } else { 0 };
     let mut y = HEIGHT;
@@ -198,7 +199,8 @@ pub fn csv(cluster: &str, record: &AvailabilityRecord, now: i64) -> String {
         for (from, spent) in edges.iter().zip(record.spent(service, &edges)) {
             let day: String = clock::iso_text(*from).chars().take(10).collect();
             let spent = [spent.up_ms, spent.unplanned_ms, spent.planned_ms, spent.unknown_ms].map(seconds).join(",");
-            let (cluster, name) = (cell(cluster), cell(service.unwrap_or_default()));
+            let cluster = cell(cluster);
+            let name = cell(service.unwrap_or_default());
             lines.push((*from, format!("{day},{cluster},{name},{spent}\r\n")));
         }
     }

@@ -57,7 +57,8 @@ impl Choice {
     /// URL parameters of the filter; none if nothing is selected.
     pub fn parts(&self) -> Vec<(&'static str, &str)> {
         let problems = if self.problems { "1" } else { "" };
-        let (about, group) = (self.about.as_str(), self.group.as_str());
+        let about = self.about.as_str();
+        let group = self.group.as_str();
         let all = [("about", about), ("group", group), ("words", self.words.trim()), ("problems", problems)];
         all.into_iter().filter(|(_, value)| !value.is_empty()).collect()
     }

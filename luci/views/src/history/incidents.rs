@@ -238,7 +238,8 @@ fn position(at: i64, incident: &Incident, now: i64) -> i64 {
 fn parts(outage: &Outage, incident: &Incident, now: i64) -> Vec<PartView> {
     let place = |at: i64| position(at, incident, now);
     let view = |part: &backend::incidents::OutagePart| {
-        let (word, class) = (part.phase.word(), class(part.phase));
+        let word = part.phase.word();
+        let class = class(part.phase);
         let from = place(part.from);
         PartView { word, class, took_ms: part.until - part.from, from, width: (place(part.until) - from).max(1) }
     };

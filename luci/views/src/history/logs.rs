@@ -160,7 +160,8 @@ fn address(cluster: &str, choice: &LogChoice) -> String {
 /// The address of the logs around an incident. They are live while it lasts, and shortly after.
 pub fn around(cluster: &str, from: i64, until: Option<i64>) -> String {
     let until = until.map(|until| until + AROUND_MS).filter(|until| *until < clock::now_ms());
-    let (since, until) = (clock::text(from - AROUND_MS), until.map(clock::text).unwrap_or_default());
+    let since = clock::text(from - AROUND_MS);
+    let until = until.map(clock::text).unwrap_or_default();
     let lines = if until.is_empty() { String::new() } else { LINES_OF_INCIDENT.to_string() };
     address(cluster, &LogChoice { since, until, lines, failure: from.to_string(), ..LogChoice::default() }) + "#failure"
 }

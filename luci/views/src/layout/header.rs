@@ -89,7 +89,8 @@ pub struct HeadPanel {
 impl HeadPanel {
     pub fn new(cluster: &str, snapshot: &Snapshot, who: &Principal) -> Self {
         let all = snapshot.health();
-        let (leading, work) = (all.leading(), told_work(&all));
+        let leading = all.leading();
+        let work = told_work(&all);
         let page = |work: &TaskActivity| match work.kind {
             // An older ccs sends no copy of its task.
             _ if snapshot.records.work.is_none() => "/tasks".to_owned(),

@@ -40,7 +40,8 @@ impl ProblemView {
     }
 
     pub fn new(cluster: &str, problem: Problem, snapshot: &Snapshot, who: &Principal) -> Self {
-        let (remedies, is_new) = (buttons(cluster, &problem, snapshot, who), lacks_all_fencing(&problem, snapshot));
+        let remedies = buttons(cluster, &problem, snapshot, who);
+        let is_new = lacks_all_fencing(&problem, snapshot);
         let about_fencing =
             problem.advice.as_ref().and_then(Text::sentence).filter(|_| problem.kind == ProblemKind::NodeFailed);
         let advice = about_fencing.cloned().map(beside_button).or_else(|| problem.advice.clone());

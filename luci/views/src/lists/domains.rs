@@ -74,7 +74,8 @@ fn row(sources: &Sources<'_>, domain: &Domain, users: &[&ServiceName], moves: &[
         [(domain.ordered, "Prioritized"), (domain.restricted, "Restricted"), (domain.nofailback, "No failback")];
     let rules = rules.into_iter().filter(|(is_set, _)| *is_set).map(|(_, word)| Item::text(language::plain(word)));
     let nodes = ranked(domain).into_iter().map(|(node, priority)| Item { priority, ..sources.node(node) });
-    let (name, (state, note)) = (domain.name.as_str(), state(sources, domain, users));
+    let name = domain.name.as_str();
+    let (state, note) = state(sources, domain, users);
     let mut row = Row {
         note,
         cells: vec![

@@ -52,7 +52,8 @@ fn row(sources: &Sources<'_>, name: &NodeName, stored: Option<&Node>) -> Row {
     let domains = sources.conf.iter().flat_map(|conf| &conf.domains);
     let domains = domains.filter(|domain| domain.nodes.iter().any(|(node, _)| node == name));
     let mut ricci = Cell::new("Ricci", Breakpoint::Laptop, None);
-    (ricci.badge, ricci.note) = (Some(line.ricci), line.ricci_note.clone());
+    ricci.badge = Some(line.ricci);
+    ricci.note = line.ricci_note.clone();
     let mut row = Row {
         kind: if stored.is_some() { line.address.clone() } else { language::plain(&line.address) },
         selection: (line.paired && sources.who.may(Role::Operator)).then(|| ("node", line.name.clone())),

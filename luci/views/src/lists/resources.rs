@@ -38,7 +38,8 @@ pub struct ResourcesPage {
 }
 
 pub fn list(sources: &Sources<'_>, document: &Document) -> List {
-    let (users, nobody) = (references(document), BTreeSet::new());
+    let users = references(document);
+    let nobody = BTreeSet::new();
     let resources = sources.conf.iter().flat_map(|conf| &conf.resources);
     let rows = resources.map(|it| row(sources, it, users.get(&format!("{}:{}", it.kind, it.name)).unwrap_or(&nobody)));
     List::new(&SUBJECT, sources, rows)

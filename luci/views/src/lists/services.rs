@@ -70,9 +70,11 @@ fn configured<'s>(sources: &'s Sources<'_>, name: &ServiceName) -> Option<&'s Se
 
 /// `from` names the page to which a request returns.
 pub(super) fn row(sources: &Sources<'_>, name: &ServiceName, from: &str) -> Row {
-    let (own, status) = (configured(sources, name), sources.services.get(name).copied());
+    let own = configured(sources, name);
+    let status = sources.services.get(name).copied();
     let problem = sources.problems().find(|problem| problem.services.contains(name));
-    let (path, is_operable) = (sources.path("services", name.as_str()), sources.who.may_operate(own));
+    let path = sources.path("services", name.as_str());
+    let is_operable = sources.who.may_operate(own);
     let tag = |tag: &String| Item { path: format!("{}/services?tag={}", sources.root, part(tag)), ..Item::text(tag) };
     let mut row = Row {
         kind: own.map(service_type).unwrap_or_default(),

@@ -142,7 +142,8 @@ fn graphs(points: &[(i64, Load)], usage: Option<&NodeUsage>) -> Vec<Graph> {
 
 /// Each point is a step one unit wide. The line breaks where data is missing.
 fn path(points: &[(i64, Load)], value: fn(&Load) -> u64, top: u64) -> String {
-    let (mut path, mut next) = (String::new(), None);
+    let mut path = String::new();
+    let mut next = None;
     for (x, load) in points {
         let y = HEIGHT - value(load).min(top).saturating_mul(HEIGHT) / top;
         // Writing to a String cannot fail.
@@ -181,9 +182,11 @@ fn size(bytes: u64) -> String {
 }
 
 fn scaled(bytes: u64, base: f64, units: [&str; 5]) -> String {
-    let (mut value, mut unit) = (bytes as f64, 0);
+    let mut value = bytes as f64;
+    let mut unit = 0;
     while value >= base && unit + 1 < units.len() {
-        (value, unit) = (value / base, unit + 1);
+        value = value / base;
+        unit = unit + 1;
     }
     let number = if value < 10.0 { format!("{value:.1}") } else { format!("{value:.0}") };
     format!("{} {}", number.trim_end_matches(".0"), units[unit])

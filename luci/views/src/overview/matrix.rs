@@ -187,7 +187,8 @@ pub struct MatrixPanel {
 
 impl MatrixPanel {
     pub fn new(cluster: &str, snapshot: &Snapshot, conf: Option<&Conf>, who: &Principal) -> Self {
-        let (live, health) = (snapshot.live().is_some(), snapshot.health());
+        let live = snapshot.live().is_some();
+        let health = snapshot.health();
         let cluster: Arc<str> = cluster.into();
         let status = snapshot.status.as_deref();
         let columns = status.map_or_else(
@@ -245,7 +246,8 @@ impl MatrixPanel {
             }
             let next = row.down.and_then(|_| starts.get(&ServiceName::parse(&row.name)));
             if let Some(cell) = row.cells.iter_mut().find(|cell| Some(&cell.node) == next) {
-                (cell.kind, cell.button) = (CellKind::StartsHere, None);
+                cell.kind = CellKind::StartsHere;
+                cell.button = None;
             }
         }
         self
@@ -342,7 +344,8 @@ fn bare_columns(snapshot: &Snapshot) -> Vec<Column> {
 }
 
 fn column(node: &NodeStatus, snapshot: &Snapshot) -> Column {
-    let (seen, is_member) = (snapshot.nodes.get(&node.name), node.member == Membership::Member);
+    let seen = snapshot.nodes.get(&node.name);
+    let is_member = node.member == Membership::Member;
     let live = snapshot.live();
     // The headline has the details and the times.
     let note = match seen.and_then(|seen| seen.silent_since) {

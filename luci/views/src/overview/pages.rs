@@ -53,7 +53,8 @@ impl LastChange {
         let mut accepted = versions.iter().filter(|version| version.accepted);
         let last = accepted.next().filter(|last| now - last.at < Self::RECENT_MS)?;
         let before = accepted.find(|before| before.version < last.version)?.version;
-        let (message, author) = (last.message.clone(), last.author.clone());
+        let message = last.message.clone();
+        let author = last.author.clone();
         Some(Self { message, author, at: crate::time(last.at), before })
     }
 }

@@ -165,7 +165,8 @@ fn estimate(ms: i64) -> String {
 
 /// Counts the nodes whose fence methods are all proven.
 fn fencing(snapshot: &Snapshot, conf: Option<&Conf>, who: &Principal) -> Tile {
-    let (records, nodes) = (&snapshot.records, conf.map(|conf| conf.nodes.as_slice()).unwrap_or_default());
+    let records = &snapshot.records;
+    let nodes = conf.map(|conf| conf.nodes.as_slice()).unwrap_or_default();
     let tile = |value: Text, note: Text| Tile { value, note, path: "/fence-devices".into(), is_call: false };
     let all = nodes.len();
     match all {

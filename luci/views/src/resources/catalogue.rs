@@ -70,11 +70,13 @@ fn subject_of(name: &str) -> usize {
 impl Catalogue {
     /// Without a search, the usual types are left out: the page offers them above.
     pub fn new(query: &str, agents: Vec<AgentChoice>, mut shared: Vec<(String, String)>) -> Self {
-        let (query, has_agents) = (query.trim(), !agents.is_empty());
+        let query = query.trim();
+        let has_agents = !agents.is_empty();
         let mut subjects = SUBJECTS.map(|(title, _)| CatalogueSection { title, kinds: Vec::new(), agents: Vec::new() });
         let is_named = SUBJECTS.map(|(title, _)| plain_told(title).eq_ignore_ascii_case(query));
         for kind in kind_choices() {
-            let (at, is_usual) = (subject_of(kind.kind), USUAL.iter().any(|(usual, _)| *usual == kind.kind));
+            let at = subject_of(kind.kind);
+            let is_usual = USUAL.iter().any(|(usual, _)| *usual == kind.kind);
             let is_listed = if query.is_empty() { !is_usual } else { is_named[at] || kind_matches(&kind, query) };
             subjects[at].kinds.extend(is_listed.then_some(kind));
         }

@@ -59,7 +59,9 @@ fn of_agent(row: &ResourceKind, schema: &AgentSchema, attributes: &Attributes) -
 
 /// The attributes from the table, in its order.
 fn of_table(row: &'static ResourceKind, schema: Option<&AgentSchema>, attributes: &Attributes) -> AttributeForm {
-    let (mut fields, mut advanced, mut older) = (Vec::new(), Vec::new(), Vec::new());
+    let mut fields = Vec::new();
+    let mut advanced = Vec::new();
+    let mut older = Vec::new();
     let primary = row.attribute(row.primary).into_iter();
     let others = row.attributes.iter().filter(|one| one.name != row.primary);
     for one in primary.chain(others) {
@@ -225,7 +227,10 @@ pub fn actions(schema: Option<&AgentSchema>, given: &[Attributes]) -> Vec<Action
             };
             let interval = if *name == "status" { seconds(interval) } else { String::new() };
             match rows.iter_mut().find(|row| is_this(row)) {
-                Some(row) => (row.advised_interval, row.advised_timeout) = (interval, seconds(timeout)),
+                Some(row) => {
+                    row.advised_interval = interval;
+                    row.advised_timeout = seconds(timeout);
+                }
                 None => rows.push(ActionRow {
                     name: (*name).to_owned(),
                     depth: if *name == "status" { depth.to_string() } else { String::new() },

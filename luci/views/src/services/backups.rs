@@ -69,7 +69,8 @@ fn faults(status: &BackupStatus) -> Vec<Text> {
 }
 
 fn test_result((node, test): (&NodeName, &RestoreTest)) -> Text {
-    let (at, took) = (state_text::time(test.at), delay_text(test.duration_ms.saturating_mul(1000)));
+    let at = state_text::time(test.at);
+    let took = delay_text(test.duration_ms.saturating_mul(1000));
     if test.failure.is_some() {
         return sentence!("failed on {node} at {at}", node, at).into();
     }
@@ -166,7 +167,8 @@ impl RepositoryFields {
     pub fn new(entries: &BackupEntries, present: &BackupEntries) -> Self {
         let help = "A folder that all nodes have mounted, ssh://USER@HOST/FOLDER, or s3://BUCKET/FOLDER.";
         let place = field("repository", "Repository", (help, "/mnt/backup"), entries.repository.clone());
-        let (lost_secret, has_secret) = (entries.secret_key().is_some(), !present.key_id.is_empty());
+        let lost_secret = entries.secret_key().is_some();
+        let has_secret = !present.key_id.is_empty();
         let secret = field("secret", "Secret key", ("It is stored only on the nodes.", ""), String::new());
         let endpoint = ("The HTTPS server of the bucket.", "s3.eu-central-1.amazonaws.com");
         let authority = ("Only for a private authority: a file on every node.", "");

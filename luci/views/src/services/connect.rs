@@ -46,7 +46,8 @@ fn command(database: &Database, address: Option<IpAddr>, user: Option<&str>) -> 
         (DatabaseKind::Redis, _) => ("redis-cli", "-p", vec!["--askpass"]),
         (DatabaseKind::Valkey, _) => ("valkey-cli", "-p", vec!["--askpass"]),
     };
-    let (address, port) = (address.map_or("BALANCER".to_owned(), |it| it.to_string()), database.port.to_string());
+    let address = address.map_or("BALANCER".to_owned(), |it| it.to_string());
+    let port = database.port.to_string();
     commands::line([program, "-h", &address, port_option, &port].into_iter().chain(login))
 }
 
@@ -54,7 +55,8 @@ impl ConnectCard {
     /// `None` if the service has no database, or neither an address nor a probe port.
     pub fn new(conf: &Conf, name: &ServiceName) -> Option<Self> {
         let (service, database, offer) = edits::find(conf, name).ok()?;
-        let (own, user) = (address(service), database.attribute("user").filter(|_| offer.has_user));
+        let own = address(service);
+        let user = database.attribute("user").filter(|_| offer.has_user);
         let secret = database.attribute("user_password").and_then(referred);
         let probe_port = probe_port::port(&service.tree);
         (own.is_some() || probe_port.is_some()).then(|| Self {

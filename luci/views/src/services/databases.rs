@@ -109,11 +109,12 @@ impl CopiesCard {
         who: &Principal,
     ) -> Self {
         let path = format!("/clusters/{}/services/{}", part(cluster), part(name.as_str()));
-        let (administrator, operator) =
-            (who.may(Role::Administrator), who.may_operate(conf.and_then(|it| it.service(name))));
+        let administrator = who.may(Role::Administrator);
+        let operator = who.may_operate(conf.and_then(|it| it.service(name)));
         let card = |copy: &CopyStatus| {
             let is_standby = database.primary.as_ref().is_some_and(|primary| *primary != copy.node);
-            let (is_foreign, is_online) = (copy.role == CopyRole::NeedsDiscard, copy.role != CopyRole::Offline);
+            let is_foreign = copy.role == CopyRole::NeedsDiscard;
+            let is_online = copy.role != CopyRole::Offline;
             let is_stuck = is_foreign || copy.role == CopyRole::Failed;
             let actions = [
                 ("rebuild-copy", "Rebuild…", operator && is_standby && is_online && !is_foreign),
@@ -194,7 +195,8 @@ impl ReviewPart {
 }
 
 pub(super) fn field(name: &str, label: &str, (help, example): (&'static str, &'static str), value: String) -> Field {
-    let (name, label) = (name.to_owned(), label.to_owned());
+    let name = name.to_owned();
+    let label = label.to_owned();
     Field { name, label, hides_name: true, help: help.into(), placeholder: example.into(), value, ..Field::default() }
 }
 

@@ -213,7 +213,8 @@ fn state_since(status: &ServiceStatus, snapshot: &Snapshot) -> Option<model::ids
 }
 
 fn resource_summary(status: &ServiceStatus) -> Option<Text> {
-    let (all, node) = (status.resources.len(), &status.owner);
+    let all = status.resources.len();
+    let node = &status.owner;
     let running = status.resources.iter().filter(|resource| resource.state == ResourceState::Started).count();
     Some(match (node, status.state) {
         (Some(_), _) if all > 0 => sentence!("{running} of {all} running", running, all).into(),

@@ -115,7 +115,8 @@ pub struct FormSubject {
 
 impl FormSubject {
     pub fn heading(&self) -> Text {
-        let (name, folder) = (self.service.bare(), &self.folder);
+        let name = self.service.bare();
+        let folder = &self.folder;
         match self.form {
             Form::AddApplication => "Compose application".into(),
             Form::UpdateApplication => sentence!("Update {name}", name).into(),

@@ -83,7 +83,9 @@ fn report_constraints(document: &Document, report: &mut Report) {
 }
 
 fn read_group(document: &Document, element: ElementId, report: &mut Report) -> Option<Group> {
-    let (kind, id, place) = (document.name(element), text(document, element, "id"), place(document, element));
+    let kind = document.name(element);
+    let id = text(document, element, "id");
+    let place = place(document, element);
     let resources = match kind {
         "primitive" => vec![read_resource(document, element, report)],
         "group" => {

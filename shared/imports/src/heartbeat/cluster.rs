@@ -26,7 +26,8 @@ const PING_INTERVAL_MS_MIN: u64 = 200;
 
 /// The nodes in the order of the file, under their new names.
 pub(super) fn nodes(entries: &[Entry], renamed: &BTreeMap<String, String>, report: &mut Report) -> Vec<NodeName> {
-    let (mut nodes, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut nodes = Vec::new();
+    let mut seen = BTreeSet::new();
     for entry in entries.iter().filter(|entry| entry.name == "node") {
         for word in entry.words() {
             let old = word.to_lowercase();
@@ -89,7 +90,8 @@ fn changes(pairs: &[(&str, &str)]) -> AttributeChanges {
 /// The edits that give a new cluster the settings of the old one.
 pub(super) fn edits(entries: &[Entry], settings: &Settings, nodes: usize) -> Vec<Edit> {
     let token = token_ms(settings.deadtime_ms);
-    let (interval, timeout) = (ping_interval_ms(settings, token).to_string(), (token / 2).to_string());
+    let interval = ping_interval_ms(settings, token).to_string();
+    let timeout = (token / 2).to_string();
     let pings = changes(&[("knet_ping_interval", &interval), ("knet_ping_timeout", &timeout)]);
     let delay = settings.initdead_ms.div_ceil(1000).to_string();
     let mut edits = vec![

@@ -265,7 +265,8 @@ fn service(draft: Draft<'_>) -> ServiceSpec {
 }
 
 fn report_service(draft: &Draft<'_>, cluster: Cluster<'_>, report: &mut Report) {
-    let (name, resources) = (&draft.name, draft.resources.iter().map(label).collect::<Vec<_>>().join(" → "));
+    let name = &draft.name;
+    let resources = draft.resources.iter().map(label).collect::<Vec<_>>().join(" → ");
     let reason = match draft.home {
         None => sentence!("service {name} on any node: {resources}", name, resources),
         Some(home) if cluster.has_failback => {

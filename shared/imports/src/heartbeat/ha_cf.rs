@@ -100,7 +100,8 @@ fn split_joined<'w, 'a>(words: &'w [&'a str], line: &Line, report: &mut Report) 
 
 fn read(words: &[&str], line: &Line, report: &mut Report) -> Option<Entry> {
     let (first, values) = words.split_first()?;
-    let (place, text) = (File::HaCf.line(line.number), words.join(" "));
+    let place = File::HaCf.line(line.number);
+    let text = words.join(" ");
     let lower = first.to_ascii_lowercase();
     let Some(directive) = find(&lower) else {
         report_unknown(first, line, report);

@@ -41,7 +41,8 @@ pub(super) fn read(entries: &[Entry]) -> Vec<Link> {
                     return links;
                 }
                 let is_serial = entry.name == "serial";
-                let (name, place) = (device.clone(), place(entry));
+                let name = device.clone();
+                let place = place(entry);
                 links.push(Link { name, place, peers: Vec::new(), unicasts: 0, is_shared: false, is_serial });
             }
             links[index].is_shared |= !matches!(entry.name, "ucast" | "ucast6");

@@ -63,7 +63,8 @@ fn leave_out(resource: &ResourceSpec, draft: &mut Draft<'_>, other: &str, report
 }
 
 fn ask_about_program(resource: &ResourceSpec, draft: &Draft<'_>, other: &str, report: &mut Report) {
-    let (label, name) = (label(resource), &draft.name);
+    let label = label(resource);
+    let name = &draft.name;
     let text =
         sentence!("{label} is used by {other} and {name}. Can it run on all nodes at all times?", label, other, name);
     let default = "shared; if both run on one node and one of them stops, the other restarts it";
@@ -74,7 +75,8 @@ fn ask_about_program(resource: &ResourceSpec, draft: &Draft<'_>, other: &str, re
 fn define(resource: &mut ResourceSpec) -> Option<Edit> {
     let name = primary(resource).filter(|_| resource.reference.is_none())?;
     resource.reference = Some(name);
-    let (kind, attributes) = (resource.kind.clone(), std::mem::take(&mut resource.attributes));
+    let kind = resource.kind.clone();
+    let attributes = std::mem::take(&mut resource.attributes);
     Some(Edit::AddResource { kind, attributes, actions: Vec::new() })
 }
 

@@ -104,7 +104,8 @@ pub(super) fn edits(
     let mut last_dropped = None;
     for entry in entries.iter().filter(|entry| is_stonith(entry.name)) {
         let added = translate(entry, find_node, report).and_then(|(node, device)| {
-            let (known, agent) = (devices.entry(node).or_default(), device.agent);
+            let known = devices.entry(node).or_default();
+            let agent = device.agent;
             let index = known.iter().position(|other| *other == device).unwrap_or(known.len());
             if index == METHODS_MAX {
                 return Err(sentence!("{node} already has {count} fence methods", node, count = METHODS_MAX));
@@ -237,7 +238,8 @@ fn device_name(node: &NodeName, index: usize) -> String {
 
 /// Each device is a method of its own, in the order of the file.
 fn edits_of_node(node: &NodeName, devices: Vec<Device>) -> Vec<Edit> {
-    let (mut edits, mut methods) = (Vec::new(), Vec::new());
+    let mut edits = Vec::new();
+    let mut methods = Vec::new();
     for (index, Device { agent, arguments }) in devices.into_iter().enumerate() {
         let name = device_name(node, index);
         let instance = InstanceSpec { device: name.clone(), attributes: Attributes::new() };

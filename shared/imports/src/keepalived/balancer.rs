@@ -69,7 +69,8 @@ fn section(server: &Statement, ledger: &mut Ledger) -> Result<Vec<String>, &'sta
         let keyword = inner.word(0);
         match (keyword, SETTINGS.iter().find(|(known, _)| *known == keyword)) {
             ("real_server", _) => {
-                let (real, weight) = (endpoint(inner).ok_or(NO_PORT)?, inner.value(&["weight"]).unwrap_or("1"));
+                let real = endpoint(inner).ok_or(NO_PORT)?;
+                let weight = inner.value(&["weight"]).unwrap_or("1");
                 lines.push(format!("real{}={real} {method} {weight}", family(real)));
                 checks.push(check(inner, ledger)?);
             }

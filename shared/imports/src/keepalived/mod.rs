@@ -28,11 +28,13 @@ const CLUSTER_NAME: &str = "keepalived";
 
 /// Translates the files of all nodes.
 pub fn import(files: &[NodeFiles], answers: &Answers) -> Import {
-    let (mut ledger, mut all_groups) = (Ledger::default(), Vec::new());
+    let mut ledger = Ledger::default();
+    let mut all_groups = Vec::new();
     let whole = File::Keepalived.whole();
     let mut intervals_ms = Vec::new();
     for own in files {
-        let (node, errors) = (&own.node, ledger.report.mistakes.len());
+        let node = &own.node;
+        let errors = ledger.report.mistakes.len();
         let file = syntax::parse(own, &mut ledger);
         let mut groups = groups::read(&file, &mut ledger);
         if groups.is_empty() && ledger.report.mistakes.len() == errors {

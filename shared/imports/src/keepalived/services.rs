@@ -54,11 +54,14 @@ fn join<'g>(groups: &'g [(NodeName, Group)], ledger: &mut Ledger) -> Vec<Peers<'
 /// The edits, and a summary of each service.
 pub(super) fn edits(groups: &[(NodeName, Group)], ledger: &mut Ledger) -> (Vec<Edit>, Vec<ImportedGroup>) {
     let services = join(groups, ledger);
-    let (mut edits, mut imported, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut edits = Vec::new();
+    let mut imported = Vec::new();
+    let mut names = BTreeSet::new();
     for unit in services.iter().flat_map(|peers| units(peers[0].1)).collect::<BTreeSet<&str>>() {
         names.insert(unit.to_lowercase());
         let resources = vec![resource("systemd", attributes([("unit", unit)]))];
-        let (name, attributes) = (ServiceName::from(format!("service:{unit}")), attributes([("copies", "all")]));
+        let name = ServiceName::from(format!("service:{unit}"));
+        let attributes = attributes([("copies", "all")]);
         edits.push(Edit::AddService { service: ServiceSpec { name, attributes, resources } });
     }
     let mut all_targets = Targets::default();
@@ -76,7 +79,8 @@ pub(super) fn edits(groups: &[(NodeName, Group)], ledger: &mut Ledger) -> (Vec<E
         let targets = targets.filter(|names| !names.is_empty()).map_or(if_none.to_owned(), |names| names.join(","));
         let (resources, labels) = resources(&name, peers);
         let service = service(&name, first, (autostart, &targets), resources);
-        let (home, failback) = (specs::home(&domain), domain.ordered && !domain.nofailback);
+        let home = specs::home(&domain);
+        let failback = domain.ordered && !domain.nofailback;
         imported.push(ImportedGroup { service: name, home, resources: labels, failback, autostart });
         edits.extend([Edit::AddDomain { domain }, Edit::AddService { service }]);
     }
@@ -193,8 +197,8 @@ fn command<'a>(name: &'a str, parameters: impl IntoIterator<Item = (&'a str, &'a
 fn check_resource(name: &str, script: &Script, check: Timing) -> ResourceSpec {
     let mut spec = command(name, [("check", script.command.as_str()), ("user", script.user.as_str())]);
     if check.fall > 1 {
-        let (failures, window) =
-            ((check.fall - 1).to_string(), (check.fall.saturating_mul(check.interval_s)).to_string());
+        let failures = (check.fall - 1).to_string();
+        let window = (check.fall.saturating_mul(check.interval_s)).to_string();
         spec.attributes.extend(attributes([("__max_failures", &*failures), ("__failure_expire_time", &*window)]));
     }
     let timeout = if check.timeout_s > 0 { check.timeout_s.to_string() } else { String::new() };

@@ -58,7 +58,8 @@ enum Token {
 
 /// `None` if a quote is not closed.
 fn tokens(line: &str) -> Option<Vec<Token>> {
-    let (mut tokens, mut rest) = (Vec::new(), line.trim_start());
+    let mut tokens = Vec::new();
+    let mut rest = line.trim_start();
     while let Some(first) = rest.chars().next().filter(|first| !matches!(first, '#' | '!')) {
         let (token, after) = match first {
             '{' => (Token::Open, &rest[1..]),
@@ -113,7 +114,8 @@ impl Parser<'_> {
         let text = with_plain_characters(usable(Some(text), File::Keepalived, "", &mut self.ledger.report));
         self.bytes_left =
             self.bytes_left.checked_sub(text.len() + 1).filter(|_| depth < DEPTH_MAX).ok_or(Stop::Endless)?;
-        let (files, node) = (self.files, self.files.node.as_str());
+        let files = self.files;
+        let node = self.files.node.as_str();
         let label = if path.is_empty() { node.to_owned() } else { format!("{node}, {path}") };
         for (number, line) in (1..).zip(text.lines()) {
             self.last = File::Keepalived.line(number);
@@ -129,7 +131,8 @@ impl Parser<'_> {
                 _ => None,
             };
             let Some(included) = included else {
-                let (ledger, place) = (&mut *self.ledger, self.last);
+                let ledger = &mut *self.ledger;
+                let place = self.last;
                 read_line(tokens, &mut self.open, |words| statement(words, &label, place, ledger))
                     .ok_or(Stop::Syntax)?;
                 continue;

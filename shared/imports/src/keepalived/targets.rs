@@ -29,7 +29,8 @@ impl Targets {
     /// Adds the targets of a service, and returns their names; `None` if the cluster has no room for them. Of several
     /// groups with the same check, the first decides.
     pub(super) fn add<'g>(&mut self, groups: impl DoubleEndedIterator<Item = &'g Group>) -> Option<Vec<String>> {
-        let (mut pings, mut preferences) = (BTreeSet::<IpAddr>::new(), BTreeMap::<&Script, &Preference>::new());
+        let mut pings = BTreeSet::<IpAddr>::new();
+        let mut preferences = BTreeMap::<&Script, &Preference>::new();
         for group in groups.rev() {
             pings.extend(
                 group.tracked.keys().filter_map(|it| if let TrackedCheck::Ping(ip) = it { Some(*ip) } else { None }),

@@ -146,7 +146,8 @@ fn is_gfs2(primitive: &Primitive) -> bool {
 fn needless(cib: &Cib, primitive: &Primitive) -> Option<&'static str> {
     let mounts = || cib.primitives.iter().filter(|other| is_gfs2(other));
     let is_mounted = |volume: &Primitive| {
-        let (group, name) = (get(&volume.parameters, "vgname"), get(&volume.parameters, "lvname"));
+        let group = get(&volume.parameters, "vgname");
+        let name = get(&volume.parameters, "lvname");
         mounts().any(|mount| get(&mount.parameters, "device") == format!("/dev/{group}/{name}"))
     };
     let is_shared = |volume: &Primitive| get(&volume.parameters, "vg_access_mode") == "lvmlockd";
@@ -287,7 +288,8 @@ fn replicated(cib: &Cib, primitive: &Primitive, ledger: &mut Ledger) -> Result<R
 }
 
 fn plain(primitive: &Primitive, ledger: &mut Ledger) -> Result<ResourceSpec, Text> {
-    let (name, agent) = (("name", primitive.id.as_str()), primitive.agent.as_str());
+    let name = ("name", primitive.id.as_str());
+    let agent = primitive.agent.as_str();
     let unit = |unit: &str| resource("systemd", attributes([name, ("unit", unit)]));
     let spec = match primitive.class.as_str() {
         "ocf" if agent == "controld" => {

@@ -189,7 +189,8 @@ impl Cib {
                 if xml.has_rule(set) {
                     ledger.refused(item, "the value depends on a rule");
                 } else {
-                    let (name, value) = (current_name(name), value.trim().to_owned());
+                    let name = current_name(name);
+                    let value = value.trim().to_owned();
                     self.properties.push(Property { item, section, name, value });
                 }
             }
@@ -198,7 +199,8 @@ impl Cib {
 
     fn read_nodes(&mut self, xml: &Xml, ledger: &mut Ledger) {
         for element in xml.section("nodes") {
-            let (item, name) = (xml.item(element, ledger), xml.any(element, &["uname", "id"]));
+            let item = xml.item(element, ledger);
+            let name = xml.any(element, &["uname", "id"]);
             if matches!(xml.text(element, "type"), "remote" | "ping") {
                 ledger.refused(item, "remote and guest nodes are not supported");
             } else if self.node(name).is_some() {
@@ -237,23 +239,23 @@ impl Cib {
         let count =
             xml.document.descendants(element).iter().filter(|id| xml.document.name(**id) == "primitive").count();
         if self.primitives.len().max(self.units.len()) + count.max(1) > RESOURCES_MAX {
-            let (item, text) = (
-                xml.item(element, ledger),
-                sentence!("only the first {limit} resources are imported", limit = RESOURCES_MAX),
-            );
+            let item = xml.item(element, ledger);
+            let text = sentence!("only the first {limit} resources are imported", limit = RESOURCES_MAX);
             return ledger.refused(item, text);
         }
         let is_cloned = |child: &ElementId| matches!(xml.document.name(*child), "primitive" | "group");
         let named =
             xml.document.children(element).find(is_cloned).filter(|_| shape != CloneKind::Single).unwrap_or(element);
-        let (name, first) = (xml.text(named, "id").to_owned(), self.primitives.len());
+        let name = xml.text(named, "id").to_owned();
+        let first = self.primitives.len();
         self.units.push(Unit { name, shape, containers: Vec::new(), members: first..first });
         self.read_resource(xml, element, defaults, ledger);
     }
 
     /// Adds a resource and its children to the last unit.
     fn read_resource(&mut self, xml: &Xml, element: ElementId, above: &InheritedValues, ledger: &mut Ledger) {
-        let (unit, first) = (self.units.len() - 1, self.primitives.len());
+        let unit = self.units.len() - 1;
+        let first = self.primitives.len();
         let item = xml.item(element, ledger);
         let template = xml.by_id(xml.text(element, "template"));
         let own = match template {

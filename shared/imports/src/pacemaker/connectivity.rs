@@ -139,14 +139,16 @@ fn addresses(ping: &Primitive, answers: &Answers, ledger: &mut Ledger) -> Vec<St
             addresses.push(host.to_owned());
             continue;
         }
-        let (key, host) = (format!("{ADDRESS_OF}{host}"), short(host));
+        let key = format!("{ADDRESS_OF}{host}");
+        let host = short(host);
         match answers.text(&key).filter(|answer| answer.parse::<IpAddr>().is_ok()) {
             Some(address) => addresses.push(address.to_owned()),
             None => ledger.changed(ping.item, sentence!("{host} is left out until its IP address is known", host)),
         }
         let controls = vec![Control { key, label: "IP address".into(), is_switch: false }];
         let text = sentence!("What is the IP address of the ping host {host}?", host).into();
-        let (place, default) = (ledger.place(ping.item), "the host is left out".into());
+        let place = ledger.place(ping.item);
+        let default = "the host is left out".into();
         ledger.report.ask_once(Question { rule: "ping-address", place, text, default, controls });
     }
     addresses

@@ -88,7 +88,8 @@ struct Reader<'a> {
 
 /// `pings` are the attributes that ping resources set. `None`, and reported: the constraints are too many.
 pub(super) fn read(xml: &Xml, cib: &Cib, pings: &[&str], ledger: &mut Ledger) -> Option<Constraints> {
-    let (read, late_addresses) = (Constraints::default(), BTreeSet::new());
+    let read = Constraints::default();
+    let late_addresses = BTreeSet::new();
     let mut reader = Reader { xml, cib, pings, ledger, read, late_addresses, has_overflowed: false };
     for element in xml.section("constraints") {
         let item = xml.item(element, reader.ledger);
@@ -103,7 +104,8 @@ pub(super) fn read(xml: &Xml, cib: &Cib, pings: &[&str], ledger: &mut Ledger) ->
             _ => {}
         }
         if reader.has_overflowed {
-            let (place, text) = (reader.ledger.place(item), "the CIB has too many constraints");
+            let place = reader.ledger.place(item);
+            let text = "the CIB has too many constraints";
             reader.ledger.report.error(place, "too-many-constraints", text, "remove unused resources");
             return None;
         }
@@ -161,8 +163,10 @@ impl<'a> Reader<'a> {
 
     /// The resources of a location or a ticket.
     fn all_ends(&mut self, element: ElementId, item: Item) -> Vec<ConstraintTarget> {
-        let (xml, cib) = (self.xml, self.cib);
-        let (pattern, sets) = (xml.text(element, "rsc-pattern"), self.sets(element));
+        let xml = self.xml;
+        let cib = self.cib;
+        let pattern = xml.text(element, "rsc-pattern");
+        let sets = self.sets(element);
         if !sets.is_empty() {
             let sides = sets.into_iter().flat_map(|set| self.members(set, "role", item));
             return sides.flat_map(|side| side.ends).take(ENTRIES_MAX + 1).cloned().collect();
@@ -292,7 +296,8 @@ impl<'a> Reader<'a> {
 
     /// Each pair of an order, as the resource that acts first and the one that follows.
     fn ordered_pairs(&mut self, element: ElementId, item: Item) -> Vec<(ConstraintSide<'a>, ConstraintSide<'a>)> {
-        let (xml, sets) = (self.xml, self.sets(element));
+        let xml = self.xml;
+        let sets = self.sets(element);
         if xml.document.attribute(element, "from").is_some() {
             let from = self.side(element, &["from"], &["action"], item);
             let to = self.side(element, &["to"], &["to_action", "action"], item);

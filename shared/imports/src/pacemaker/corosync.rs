@@ -89,9 +89,11 @@ impl Corosync {
         }
         let token = self.token_ms().to_string();
         let mut edits = vec![Edit::SetTotem { attributes: changes([("token", token.as_str())]) }];
-        let (mut device, mut heuristics) = (Vec::new(), Vec::new());
+        let mut device = Vec::new();
+        let mut heuristics = Vec::new();
         for setting in &self.settings {
-            let (item, value) = (setting.item, setting.value.as_str());
+            let item = setting.item;
+            let value = setting.value.as_str();
             let (section, key) = setting.path.rsplit_once('.').unwrap_or_default();
             match (section, key) {
                 ("nodelist.node", _) => {
@@ -131,7 +133,8 @@ impl Corosync {
 }
 
 fn node_edit(setting: &Setting, key: &str, node: &NodeName, keeps_ids: bool, ledger: &mut Ledger) -> Option<Edit> {
-    let (item, value) = (setting.item, setting.value.as_str());
+    let item = setting.item;
+    let value = setting.value.as_str();
     let (attribute, altname) = match key {
         "nodeid" if keeps_ids => (Some(("nodeid", value)), None),
         "quorum_votes" => (Some(("votes", value)), None),
@@ -170,7 +173,8 @@ fn parse(text: &str, ledger: &mut Ledger) -> Vec<Setting> {
     let mut open: Vec<(String, u32)> = Vec::new();
     let hint = "copy /etc/corosync/corosync.conf from a node of the cluster";
     for line in lines(text, Comments::AtStart) {
-        let (place, text) = (File::Corosync.line(line.number), line.text.trim());
+        let place = File::Corosync.line(line.number);
+        let text = line.text.trim();
         let pair = text.split_once(':').filter(|_| !open.is_empty());
         if let Some(name) = text.strip_suffix('{').filter(|_| open.len() < DEPTH_MAX) {
             open.push((short(name.trim().trim_end_matches(':')), line.number));
@@ -178,7 +182,8 @@ fn parse(text: &str, ledger: &mut Ledger) -> Vec<Setting> {
             let names: Vec<&str> = open.iter().map(|(name, _)| name.as_str()).chain([key.trim()]).collect();
             // The command of a heuristic needs its quotes.
             let value = line.raw.split_once(':').filter(|_| key.starts_with("exec_")).map_or(value, |(_, raw)| raw);
-            let (path, value) = (names.join("."), value.trim());
+            let path = names.join(".");
+            let value = value.trim();
             let shown = if key.trim() == "key" { masking::MASK } else { masking::shown(key.trim(), value) };
             let item = ledger.add(place, format!("{path}: {shown}"));
             let section = open.last().map_or(0, |(_, line)| *line);

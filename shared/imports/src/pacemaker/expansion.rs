@@ -27,7 +27,8 @@ struct Sizes<'x> {
 
 impl Sizes<'_> {
     fn of(&mut self, element: ElementId, hops: u8) -> usize {
-        let (xml, document) = (self.xml, &self.xml.document);
+        let xml = self.xml;
+        let document = &self.xml.document;
         let values = document.attributes(element).iter().filter(|(name, _)| name != "id");
         let mut size = ELEMENT_BYTES + values.map(|(_, value)| value.len()).sum::<usize>();
         for target in ["id-ref", "template"].into_iter().filter_map(|name| xml.by_id(xml.text(element, name))) {

@@ -73,9 +73,11 @@ fn condition(xml: &Xml, rule: ElementId, name: &str) -> Option<Effect> {
     let (unset, compared): (Vec<_>, Vec<_>) =
         parts.into_iter().partition(|part| xml.text(*part, "operation") == "not_defined");
     let [compared] = compared[..] else { return None };
-    let (operation, value) = (xml.text(compared, "operation"), xml.text(compared, "value"));
+    let operation = xml.text(compared, "operation");
+    let value = xml.text(compared, "value");
     let score = score(xml.text(rule, "score"))?;
-    let (excludes, excludes_unset) = (score <= -INFINITY && (unset.is_empty() || is_any), is_any && !unset.is_empty());
+    let excludes = score <= -INFINITY && (unset.is_empty() || is_any);
+    let excludes_unset = is_any && !unset.is_empty();
     let number = || value.parse::<i64>().ok();
     let (equals, at_least) = match operation {
         "ne" if excludes => (Some(value.to_owned()), None),

@@ -130,7 +130,8 @@ fn sbd_disks(primitive: &Primitive, answers: &Answers, ledger: &mut Ledger) -> O
     }
     let control = Control { key: SBD_DISKS.to_owned(), label: "Disks, separated by commas".into(), is_switch: false };
     let text = "Which disks does SBD use? See SBD_DEVICE in /etc/sysconfig/sbd or /etc/default/sbd.".into();
-    let (place, default) = (ledger.place(primitive.item), "the fence device is left out".into());
+    let place = ledger.place(primitive.item);
+    let default = "the fence device is left out".into();
     ledger.report.ask_once(Question { rule: "sbd-disks", place, text, default, controls: vec![control] });
     answers.text(SBD_DISKS).map(|disks| disks.replace(';', ","))
 }
@@ -234,7 +235,8 @@ fn report_device(cib: &Cib, device: &Device<'_>, names: &[NodeName], ledger: &mu
     let Device { primitive, agent, .. } = *device;
     let item = primitive.item;
     let nodes: Vec<&str> = device.nodes.keys().map(|node| names[*node].as_str()).collect();
-    let (name, nodes) = (&primitive.id, short(&nodes.join(", ")));
+    let name = &primitive.id;
+    let nodes = short(&nodes.join(", "));
     let text = sentence!(
         "fence device {device} with {agent} for {node}; test it before the switch",
         device = name,
@@ -255,7 +257,8 @@ fn report_device(cib: &Cib, device: &Device<'_>, names: &[NodeName], ledger: &mu
     }
     let has_password = device.arguments.keys().any(|name| masking::is_secret(name));
     if has_password && ledger.report.mistakes.iter().all(|mistake| mistake.rule != "passwords") {
-        let (text, place) = ("the passwords of fence devices are in cluster.conf", ledger.place(item));
+        let text = "the passwords of fence devices are in cluster.conf";
+        let place = ledger.place(item);
         ledger.report.note(place, "passwords", text, "once the cluster runs, move them with ccs --movesecrets");
     }
 }
@@ -282,7 +285,8 @@ fn method(name: String, devices: &[&Device<'_>], node: usize) -> MethodSpec {
 
 /// The nodes of a fencing level; `None` if its pattern is not understood.
 fn targets(xml: &Xml, level: ElementId, cib: &Cib) -> Option<Vec<usize>> {
-    let (pattern, attribute) = (xml.text(level, "target-pattern"), xml.text(level, "target-attribute"));
+    let pattern = xml.text(level, "target-pattern");
+    let attribute = xml.text(level, "target-attribute");
     let mut targets = Vec::new();
     for (index, node) in cib.nodes.iter().enumerate() {
         let is_target = match (pattern, attribute) {
@@ -304,7 +308,8 @@ fn levels(
 ) -> BTreeMap<usize, BTreeMap<u32, MethodSpec>> {
     let mut levels: BTreeMap<usize, BTreeMap<u32, MethodSpec>> = BTreeMap::new();
     for level in xml.section("fencing-topology") {
-        let (item, index) = (xml.item(level, ledger), xml.text(level, "index").parse().unwrap_or(1));
+        let item = xml.item(level, ledger);
+        let index = xml.text(level, "index").parse().unwrap_or(1);
         let Some(nodes) = targets(xml, level, cib) else {
             ledger.refused(item, "the pattern is too complex; name the nodes instead");
             continue;
@@ -325,7 +330,8 @@ fn levels(
             let find = |id: &&str| {
                 devices.iter().find(|device| device.primitive.id == *id && device.nodes.contains_key(&node))
             };
-            let (methods, name) = (levels.entry(node).or_default(), format!("level{index}"));
+            let methods = levels.entry(node).or_default();
+            let name = format!("level{index}");
             match ids.iter().map(find).collect::<Option<Vec<_>>>() {
                 Some(devices) => {
                     ledger.translated(item, sentence!("fence method {name}", name));

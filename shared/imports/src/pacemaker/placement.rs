@@ -62,7 +62,9 @@ pub(super) fn of_units(
     let mut placements =
         vec![Placement { scores: vec![start; cib.nodes.len()], ..Placement::default() }; cib.units.len()];
     for location in &constraints.locations {
-        let (item, unit, placement) = (location.item, &cib.units[location.unit], &mut placements[location.unit]);
+        let item = location.item;
+        let unit = &cib.units[location.unit];
+        let placement = &mut placements[location.unit];
         let own = &parts[unit.members.clone()];
         if unit.shape == CloneKind::Bundle || own.iter().all(|part| *part == PrimitiveMapping::Missing) {
             ledger.refused(item, "its resource is not translated");

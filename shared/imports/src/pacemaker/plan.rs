@@ -71,7 +71,8 @@ pub(super) fn is_binding(link: &Link) -> bool {
 }
 
 fn kind(cib: &Cib, parts: &[PrimitiveMapping], unit: usize) -> Result<Kind, UnitDestination> {
-    let (own, members) = (&parts[cib.units[unit].members.clone()], cib.members(unit));
+    let own = &parts[cib.units[unit].members.clone()];
+    let members = cib.members(unit);
     if cib.units[unit].shape == CloneKind::Bundle {
         return Err(UnitDestination::Missing);
     }
@@ -91,8 +92,10 @@ fn kind(cib: &Cib, parts: &[PrimitiveMapping], unit: usize) -> Result<Kind, Unit
 fn leaders(kinds: &[Result<Kind, UnitDestination>], links: &[Link], placements: &[Placement]) -> Vec<usize> {
     let mut leaders: Vec<usize> = (0..kinds.len()).collect();
     for link in links {
-        let (dependent, base) = (link.dependent.unit, link.base.unit);
-        let (own, other) = (&placements[dependent], &placements[base]);
+        let dependent = link.dependent.unit;
+        let base = link.base.unit;
+        let own = &placements[dependent];
+        let other = &placements[base];
         let is_merged = match (kinds[dependent], kinds[base]) {
             // A copy that waits for its own agent to set an attribute would never start.
             (Ok(Kind::Copies), Ok(Kind::Copies)) if !own.conditions.is_empty() || !other.conditions.is_empty() => false,
@@ -105,7 +108,8 @@ fn leaders(kinds: &[Result<Kind, UnitDestination>], links: &[Link], placements: 
             (Ok(Kind::Service | Kind::Guest), Ok(Kind::Service | Kind::Guest)) => is_binding(link),
             _ => false,
         };
-        let (kept, replaced) = (leaders[dependent].min(leaders[base]), leaders[dependent].max(leaders[base]));
+        let kept = leaders[dependent].min(leaders[base]);
+        let replaced = leaders[dependent].max(leaders[base]);
         if is_merged && kept != replaced {
             leaders.iter_mut().filter(|leader| **leader == replaced).for_each(|leader| *leader = kept);
         }
@@ -168,7 +172,10 @@ impl Plan {
             self.homes[*unit] = UnitDestination::Draft(index);
         }
         let none = BTreeSet::new;
-        let (needs, depend, after, beside) = (none(), none(), none(), none());
+        let needs = none();
+        let depend = none();
+        let after = none();
+        let beside = none();
         self.drafts.push(Draft {
             name,
             kind,

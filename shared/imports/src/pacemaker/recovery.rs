@@ -36,7 +36,8 @@ fn threshold(primitive: &Primitive) -> Option<i64> {
 fn policy(cib: &Cib, primitive: &Primitive, ledger: &mut Ledger) -> Policy {
     let mut policy = if threshold(primitive) == Some(1) { Policy::Relocate } else { Policy::Restart };
     for operation in &primitive.operations {
-        let (name, value) = (get(operation, "name"), on_fail(cib, operation));
+        let name = get(operation, "name");
+        let value = on_fail(cib, operation);
         let (own, is_same) = match (name, value) {
             (_, "" | "restart") | ("stop", "fence" | "block") => (Policy::Restart, true),
             ("monitor", "fence") => (Policy::Fence, true),

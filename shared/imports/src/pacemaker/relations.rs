@@ -30,7 +30,8 @@ struct Precedence {
 impl Precedence {
     /// Returns false, and changes nothing, if the order would form a circle.
     fn add(&mut self, first: usize, then: usize) -> bool {
-        let (mut seen, mut waiting) = (BTreeSet::from([first]), vec![first]);
+        let mut seen = BTreeSet::from([first]);
+        let mut waiting = vec![first];
         while let Some(next) = waiting.pop().filter(|_| first == then || self.awaited.contains(&then)) {
             if next == then {
                 return false;
@@ -44,7 +45,8 @@ impl Precedence {
 
     /// Keeps the given order where no constraint says otherwise.
     fn sort(&self, mut open: Vec<usize>) -> Vec<usize> {
-        let (mut sorted, mut done) = (Vec::new(), BTreeSet::new());
+        let mut sorted = Vec::new();
+        let mut done = BTreeSet::new();
         while !open.is_empty() {
             let is_ready = |one: &usize| self.earlier.get(one).is_none_or(|earlier| earlier.is_subset(&done));
             let next = open.remove(open.iter().position(is_ready).unwrap_or(0));
@@ -176,7 +178,8 @@ impl Relations<'_> {
             Bond::Colocation { .. } if own == other => Ok((Outcome::Translated, "same effect".into())),
             Bond::Colocation { .. } => Err(NO_PREFERENCE.into()),
             Bond::GivesWay { .. } if self.plan.apart.contains(&(other, own, false)) => {
-                let (name, base) = (&self.plan.drafts[own].name, &self.plan.drafts[other].name);
+                let name = &self.plan.drafts[own].name;
+                let base = &self.plan.drafts[other].name;
                 Ok((
                     Outcome::Translated,
                     sentence!("{name} leaves a node only after {base} has started there", name, base).into(),
@@ -190,7 +193,8 @@ impl Relations<'_> {
 
     fn bind(&mut self, own: usize, other: usize) -> LinkResult {
         let drafts = &mut self.plan.drafts;
-        let (name, base) = (drafts[own].name.clone(), drafts[other].name.clone());
+        let name = drafts[own].name.clone();
+        let base = drafts[other].name.clone();
         let text = match (drafts[own].kind, drafts[other].kind) {
             _ if own == other => {
                 return Ok((
@@ -215,7 +219,8 @@ impl Relations<'_> {
     }
 
     fn separate(&mut self, link: &Link, own: usize, other: usize) -> LinkResult {
-        let (dependent, base) = (&self.plan.drafts[own], &self.plan.drafts[other]);
+        let dependent = &self.plan.drafts[own];
+        let base = &self.plan.drafts[other];
         let has_copies =
             self.is_every_copy(link.dependent.unit, link.roles[0]) || self.is_every_copy(link.base.unit, link.roles[1]);
         if has_copies || dependent.kind == Kind::Copies || base.kind == Kind::Copies {
@@ -224,7 +229,9 @@ impl Relations<'_> {
         if own == other || self.plan.together.iter().any(|guests| guests.contains(&own) && guests.contains(&other)) {
             return Err("other constraints put both resources on one node".into());
         }
-        let (name, base, is_always) = (&dependent.name, &base.name, self.is_mandatory(link));
+        let name = &dependent.name;
+        let base = &base.name;
+        let is_always = self.is_mandatory(link);
         let text = match is_always {
             true => sentence!("{name} never runs on the node of {base}", name, base),
             false => sentence!("{name} avoids the node of {base} if possible", name, base),
@@ -238,7 +245,8 @@ impl Relations<'_> {
     }
 
     fn order_inside(&mut self, link: &Link, own: usize) -> LinkResult {
-        let (first, then) = (link.base.members.clone().next_back(), link.dependent.members.clone().next());
+        let first = link.base.members.clone().next_back();
+        let then = link.dependent.members.clone().next();
         if first.zip(then).is_some_and(|(first, then)| first != then && !self.primitives.add(first, then)) {
             return Err(CIRCLE.into());
         }
@@ -249,14 +257,16 @@ impl Relations<'_> {
     fn order_between(&mut self, link: &Link, (own, other): (usize, usize), is_symmetrical: bool) -> LinkResult {
         let unit = link.dependent.unit;
         let orders_copies = self.is_every_copy(unit, link.roles[0]) && !is_mirror(self.cib, unit);
-        let (is_mandatory, drafts) = (self.is_mandatory(link), &mut self.plan.drafts);
+        let is_mandatory = self.is_mandatory(link);
+        let drafts = &mut self.plan.drafts;
         if drafts[own].kind == Kind::Copies && !is_mandatory {
             return Err(NO_PREFERENCE.into());
         }
         if !self.services.add(other, own) {
             return Err(CIRCLE.into());
         }
-        let (name, base) = (drafts[own].name.clone(), drafts[other].name.clone());
+        let name = drafts[own].name.clone();
+        let base = drafts[other].name.clone();
         if orders_copies && is_mandatory && drafts[other].kind == Kind::Copies {
             drafts[own].needs.insert(other);
             return Ok((

@@ -49,7 +49,9 @@ fn conditions(draft: &Draft) -> impl Iterator<Item = PlacementRule> {
 impl<'a> Builder<'a> {
     /// The edits, and a summary of each service.
     pub(super) fn edits(self, ledger: &mut Ledger) -> (Vec<Edit>, Vec<ImportedGroup>) {
-        let (mut edits, mut groups, mut domains) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut edits = Vec::new();
+        let mut groups = Vec::new();
+        let mut domains = BTreeSet::new();
         let drafts = self.plan.drafts.iter().zip(self.obstacles(ledger)).filter(|(draft, _)| !draft.order.is_empty());
         for (draft, obstacle) in drafts {
             let mut service = self.service(draft, ledger);
@@ -209,7 +211,8 @@ impl<'a> Builder<'a> {
             let own = others.iter().filter(|other| stronger.iter().all(|others| !others.contains(*other)));
             Vec::from_iter(own.map(|other| service_name(&self.plan.drafts[*other]).to_string())).join(",")
         };
-        let (needs, depend) = (list(&draft.needs, &[]), list(&draft.depend, &[&draft.needs]));
+        let needs = list(&draft.needs, &[]);
+        let depend = list(&draft.depend, &[&draft.needs]);
         let after = list(&draft.after, &[&draft.needs, &draft.depend]);
         let mode = if depend.is_empty() || draft.is_hard { "" } else { "soft" };
         let targets = Vec::from_iter(draft.placement.targets.iter().map(String::as_str)).join(",");
@@ -224,7 +227,8 @@ impl<'a> Builder<'a> {
     }
 
     fn report_differences(self, draft: &Draft, primitive: &Primitive, ledger: &mut Ledger) {
-        let (item, nodes) = (primitive.item, draft.placement.scores.iter().flatten().count());
+        let item = primitive.item;
+        let nodes = draft.placement.scores.iter().flatten().count();
         let is_on = |name: &str| switch(get(&primitive.meta, name)) == Some(true);
         if is_on("allow-migrate") && draft.kind != Kind::Guest {
             ledger.changed(item, "it stops and starts instead of migrating");

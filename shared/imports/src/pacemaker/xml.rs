@@ -25,7 +25,8 @@ pub(super) struct Xml {
 /// The status section is most of a running cluster's CIB, and the import does not use it.
 pub fn without_status(text: &str) -> String {
     let cut = text.rfind("</configuration>").and_then(|end| {
-        let (from, to) = (end + text[end..].find("<status")?, end + text[end..].rfind("</status>")?);
+        let from = end + text[end..].find("<status")?;
+        let to = end + text[end..].rfind("</status>")?;
         (from < to).then(|| format!("{}{}", &text[..from], &text[to + "</status>".len()..]))
     });
     cut.unwrap_or_else(|| text.to_owned())
@@ -72,8 +73,8 @@ impl Xml {
             return None;
         };
         if let Some(line) = (1..).zip(text.lines()).find(|(_, line)| line.contains(char::REPLACEMENT_CHARACTER)) {
-            let (text, hint) =
-                ("the line contains characters that are not UTF-8", "convert the file to UTF-8 with iconv");
+            let text = "the line contains characters that are not UTF-8";
+            let hint = "convert the file to UTF-8 with iconv";
             report.warning(File::Cib.line(line.0), "encoding", text, hint);
         }
         let with_id = |element: ElementId| Some((document.attribute(element, "id")?.to_owned(), element));

@@ -35,8 +35,10 @@ pub struct Row {
 impl Row {
     /// `None` if both managers agree.
     pub fn difference(&self) -> Option<Text> {
-        let (lost, service) = (self.lost.as_ref().filter(|_| self.pacemaker != self.rgmanager)?, self.service.bare());
-        let (ours, theirs) = (list(&self.rgmanager), list(&self.pacemaker));
+        let lost = self.lost.as_ref().filter(|_| self.pacemaker != self.rgmanager)?;
+        let service = self.service.bare();
+        let ours = list(&self.rgmanager);
+        let theirs = list(&self.pacemaker);
         Some(
             sentence!("without {lost}, {service} would run on {ours} instead of {theirs}", lost, service, ours, theirs)
                 .into(),
@@ -68,7 +70,8 @@ impl Review<'_> {
             let [theirs, planned] = [now, planned].map(|status| self.nodes_in(status, resource));
             let ours = self.nodes_probed(resource);
             if theirs != ours {
-                let (theirs, ours) = (list(&theirs), list(&ours));
+                let theirs = list(&theirs);
+                let ours = list(&ours);
                 found.push(sentence!(
                     "Pacemaker has {resource} on {theirs}, but its agent reports it on {ours}",
                     resource,
@@ -76,7 +79,8 @@ impl Review<'_> {
                     ours
                 ));
             } else if theirs != planned {
-                let (theirs, planned) = (list(&theirs), list(&planned));
+                let theirs = list(&theirs);
+                let planned = list(&planned);
                 found.push(sentence!(
                     "Pacemaker plans to have {resource} on {planned} instead of {theirs}",
                     resource,
@@ -101,14 +105,16 @@ impl Review<'_> {
             }
         }
         for service in &self.conf.services {
-            let (name, nodes) = (service.name.bare(), self.nodes_of(&self.pacemaker.now, service));
+            let name = service.name.bare();
+            let nodes = self.nodes_of(&self.pacemaker.now, service);
             if !service.autostart && !nodes.is_empty() {
                 found.push(sentence!(
                     "{name} is running, but is unmanaged or partly translated; complete it in a file, and set autostart=1",
                     name
                 ));
             } else if forecast.touched.contains(&service.name) {
-                let (now, then) = (list(&nodes), list(&of(&forecast.placement, service)));
+                let now = list(&nodes);
+                let then = list(&of(&forecast.placement, service));
                 found.push(sentence!(
                     "{name} would be started or moved (now on {now}, then on {then}); move it first, or change its rules in a file",
                     name, now, then

@@ -95,7 +95,8 @@ fn spellings(value: &str) -> [String; 6] {
 /// Overlapping places become one mask, so that no part of a secret remains.
 fn replace(text: &str, mut places: Vec<Range<usize>>) -> String {
     places.sort_by_key(|place| place.start);
-    let (mut masked, mut done) = (String::with_capacity(text.len()), 0);
+    let mut masked = String::with_capacity(text.len());
+    let mut done = 0;
     for place in places.into_iter().filter(|place| !place.is_empty()) {
         if place.start >= done {
             masked.push_str(&text[done..place.start]);
@@ -109,7 +110,8 @@ fn replace(text: &str, mut places: Vec<Range<usize>>) -> String {
 /// The values that follow the name of a secret.
 fn labelled(text: &str) -> Vec<Range<usize>> {
     let is_name = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '_' | '-');
-    let (mut places, mut at) = (Vec::new(), 0);
+    let mut places = Vec::new();
+    let mut at = 0;
     while let Some(start) = text[at..].find(is_name).map(|skipped| at + skipped) {
         at = text[start..].find(|letter| !is_name(letter)).map_or(text.len(), |length| start + length);
         if let Some(value) = after_label(&text[start..at], &text[at..]) {

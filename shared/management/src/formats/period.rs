@@ -99,7 +99,8 @@ impl Period {
             };
             (!text.is_empty()).then(|| clock.read(text).ok_or_else(invalid)).transpose()
         };
-        let (since_us, until_us) = (read("since", since)?, read("until", until)?);
+        let since_us = read("since", since)?;
+        let until_us = read("until", until)?;
         let end_us = until_us.unwrap_or(clock.now_us);
         let since_us = since_us.unwrap_or(end_us.saturating_sub(length_us));
         if since_us > end_us {
@@ -116,9 +117,12 @@ impl Period {
 
 /// `2026-11-21T01:52:09.123456Z`.
 pub fn time_text(at_us: u64) -> String {
-    let (seconds, micros) = (at_us / SECOND_US % 86_400, at_us % SECOND_US);
+    let seconds = at_us / SECOND_US % 86_400;
+    let micros = at_us % SECOND_US;
     let (year, month, day) = date_of(i64::try_from(at_us / DAY_US).unwrap_or_default());
-    let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+    let hour = seconds / 3600;
+    let minute = seconds / 60 % 60;
+    let second = seconds % 60;
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z")
 }
 

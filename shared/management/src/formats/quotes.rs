@@ -85,7 +85,9 @@ pub fn rejection(lines: &[&str]) -> Option<String> {
 pub fn reduce(line: &str) -> String {
     let rest = LABELS.iter().find_map(|label| line.strip_prefix(label)).unwrap_or(line).trim_start();
     let words: Vec<&str> = rest.split_whitespace().collect();
-    let (mut kept, mut has_begun, mut is_quoted) = (Vec::new(), rest.starts_with(QUOTES), false);
+    let mut kept = Vec::new();
+    let mut has_begun = rest.starts_with(QUOTES);
+    let mut is_quoted = false;
     for (at, word) in words.iter().enumerate() {
         has_begun |= word.contains(char::is_alphabetic) && !word.starts_with('[');
         is_quoted |= word.starts_with(QUOTES);
@@ -143,7 +145,8 @@ fn is_line_number(words: &[&str], at: usize) -> bool {
 }
 
 fn is_harmless(words: &[&str], at: usize) -> bool {
-    let (word, text) = (words[at], bare(words[at]));
+    let word = words[at];
+    let text = bare(words[at]);
     let is_place = |(path, is_numbered): (&str, bool)| {
         path.starts_with('/') && (is_numbered || (at >= 2 && words[at - 1] == "of" && is_line_number(words, at - 2)))
     };

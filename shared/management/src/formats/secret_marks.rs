@@ -59,7 +59,8 @@ impl<'t> Tags<'t> {
             match (self.text.as_bytes()[at], self.quote) {
                 (b'<', _) => {
                     begun = Some(at + 1);
-                    (self.quote, self.closed) = (None, false);
+                    self.quote = None;
+                    self.closed = false;
                 }
                 (b'>', None) => self.closed = true,
                 (byte, Some(quote)) if byte == quote => self.quote = None,

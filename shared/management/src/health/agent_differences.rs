@@ -57,7 +57,8 @@ fn needs(loaded: &LoadedConf) -> Vec<RequiredAgent> {
         if agent.is_empty() || agent == watchdog::AGENT {
             continue;
         }
-        let (place, what) = (loaded.document.place(device), sentence!("fence device {name}", name = attribute("name")));
+        let place = loaded.document.place(device);
+        let what = sentence!("fence device {name}", name = attribute("name"));
         // Any surviving node may have to fence.
         let nodes = conf.nodes.iter().map(|node| node.name.clone()).collect();
         needs.entry(agent.clone()).or_insert(RequiredAgent { agent, place, what, nodes });
@@ -78,7 +79,8 @@ fn check_need(need: &RequiredAgent, installed: &InstalledAgents, distributions: 
         findings.push(Finding::new(rule, Severity::Warning, place, text, hint));
     };
     let on = |node: &NodeName| installed.get(node).map(|all| all.iter().find(|agent| agent.name == need.agent));
-    let (agent, what) = (&need.agent, &need.what);
+    let agent = &need.agent;
+    let what = &need.what;
     // Nodes of different distributions need different commands.
     let mut lacking: BTreeMap<Option<String>, Vec<&str>> = BTreeMap::new();
     for node in need.nodes.iter().filter(|node| matches!(on(node), Some(None))) {

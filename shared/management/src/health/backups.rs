@@ -39,7 +39,8 @@ fn unfinished_restore(service: &ServiceStatus, database: &DatabaseStatus) -> Opt
 }
 
 fn standby(service: &ServiceStatus, copy: &CopyStatus) -> Option<Problem> {
-    let (name, node) = (service.name.bare(), &copy.node);
+    let name = service.name.bare();
+    let node = &copy.node;
     let report = copy.figures.backup.as_ref().filter(|_| copy.role == CopyRole::Streaming)?;
     let failure = report.archive_failure.as_ref()?;
     let problem =
@@ -99,7 +100,8 @@ fn retry_advice(name: &str, node: &NodeName) -> Sentence {
 }
 
 fn damaged_pages(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
-    let (name, last) = (service.name.bare(), backup.last.as_ref().filter(|last| last.has_page_errors)?);
+    let name = service.name.bare();
+    let last = backup.last.as_ref().filter(|last| last.has_page_errors)?;
     let advice = sentence!(
         "Check the disk of the primary. Switch to a standby, rebuild the former primary, then run: ccs -h {node} --runbackup {name}",
         node,
@@ -113,7 +115,8 @@ fn damaged_pages(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName
 
 /// It has another kind, because the database can still be restored.
 fn expiry(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
-    let (name, failure) = (service.name.bare(), backup.expiry_failure.as_ref()?);
+    let name = service.name.bare();
+    let failure = backup.expiry_failure.as_ref()?;
     let summary = sentence!("Old backups of {name} cannot be deleted", name);
     let problem = Problem::new(ProblemKind::Upkeep, &format!("{}/expiry", service.name), summary)
         .cause(&failure.why)
@@ -124,7 +127,8 @@ fn expiry(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Op
 }
 
 fn test(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
-    let (name, (node, test)) = (service.name.bare(), database.restore_test().filter(|_| database.tested().is_none())?);
+    let name = service.name.bare();
+    let (node, test) = database.restore_test().filter(|_| database.tested().is_none())?;
     let problem = problem(service, "test", sentence!("The last test restore of {name} failed on {node}", name, node))
         .cause(test.failure.as_ref()?)
         .since(test.at)

@@ -46,7 +46,8 @@ fn problem(service: &ServiceStatus) -> Option<Problem> {
 
 /// What is wrong with a service that fails a check on its owner `node`, and what to do.
 pub(crate) fn advice(service: &ServiceName, node: &NodeName, check: &ClientCheckStatus) -> (Sentence, Sentence) {
-    let (name, target) = (service.bare(), &check.target);
+    let name = service.bare();
+    let target = &check.target;
     match check.state {
         ClientCheckState::OwnerOnly => (
             sentence!("{name} answers only on {node}, not to other nodes", name, node),

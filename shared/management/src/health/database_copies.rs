@@ -33,13 +33,16 @@ fn quoted(word: &str) -> String {
 
 impl CopyContext<'_> {
     fn problem(self, topic: &str, summary: Sentence) -> Problem {
-        let (service, node) = (&self.service.name, &self.copy.node);
+        let service = &self.service.name;
+        let node = &self.copy.node;
         let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{service}/{node}/{topic}"), summary);
         Problem { nodes: vec![node.clone()], services: vec![service.clone()], ..problem }
     }
 
     fn stray(self) -> Option<Problem> {
-        let (name, node, figures) = (self.service.name.bare(), &self.copy.node, &self.copy.figures);
+        let name = self.service.name.bare();
+        let node = &self.copy.node;
+        let figures = &self.copy.figures;
         let summary =
             sentence!("The copy of {name} on {node} was promoted or changed outside of the cluster", name, node);
         let problem = self.problem("stray", summary);
@@ -61,7 +64,9 @@ impl CopyContext<'_> {
     }
 
     fn disk(self) -> Option<Problem> {
-        let (name, node, figures) = (self.service.name.bare(), &self.copy.node, &self.copy.figures);
+        let name = self.service.name.bare();
+        let node = &self.copy.node;
+        let figures = &self.copy.figures;
         let problem = match &figures.write_error {
             Some(why) if self.database.primary.as_ref() == Some(node) => self
                 .problem("disk", sentence!("{name} cannot write on {node}", name, node))
@@ -92,7 +97,9 @@ impl CopyContext<'_> {
     }
 
     fn lacks(self) -> Option<Problem> {
-        let (name, node, figures) = (self.service.name.bare(), &self.copy.node, &self.copy.figures);
+        let name = self.service.name.bare();
+        let node = &self.copy.node;
+        let figures = &self.copy.figures;
         let used: BTreeSet<&String> =
             self.database.copies.iter().flat_map(|it| it.figures.uses.iter().flatten()).collect();
         let unused = used.into_iter().filter(|it| figures.uses.as_ref().is_some_and(|own| !own.contains(*it)));
@@ -114,7 +121,9 @@ impl CopyContext<'_> {
     }
 
     fn settings(self) -> Option<Problem> {
-        let (name, node, settings) = (self.service.name.bare(), &self.copy.node, &self.copy.figures.local_settings);
+        let name = self.service.name.bare();
+        let node = &self.copy.node;
+        let settings = &self.copy.figures.local_settings;
         let word = |it: &LocalSetting| quoted(&format!("{}={}", it.name, it.value));
         let is_unsafe = settings.iter().any(|it| it.is_unsafe);
         let shown: Vec<&LocalSetting> = settings.iter().filter(|it| it.is_unsafe == is_unsafe).collect();

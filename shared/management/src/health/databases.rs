@@ -138,7 +138,8 @@ fn advice_without_data(name: &str, database: &DatabaseStatus) -> Sentence {
 
 /// What to do while a database waits, and an operator can accept a loss.
 pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database: &DatabaseStatus) -> Sentence {
-    let (name, nodes) = (service.name.bare(), database.waits_for.as_ref().map_or(&[][..], |why| why.nodes()));
+    let name = service.name.bare();
+    let nodes = database.waits_for.as_ref().map_or(&[][..], |why| why.nodes());
     let is_offline =
         |node: &NodeName| database.copies.iter().any(|copy| copy.node == *node && copy.role == CopyRole::Offline);
     let away = Vec::from_iter(nodes.iter().filter(|node| is_away(status, node) || is_offline(node)).cloned());
@@ -176,7 +177,8 @@ pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database:
 }
 
 fn unprotected(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
-    let (name, node) = (service.name.bare(), database.primary.as_ref()?);
+    let name = service.name.bare();
+    let node = database.primary.as_ref()?;
     let problem = |summary| Problem::new(ProblemKind::Replication, service.name.as_str(), summary);
     let problem = match database.protection {
         Protection::Alone => problem(sentence!("New commits of {name} are only on {node}", name, node))
@@ -214,7 +216,8 @@ fn warning(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem
 
 fn refused_rules(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
     let copy = database.copies.iter().find(|copy| !copy.figures.refused_rules.is_empty())?;
-    let (name, node) = (service.name.bare(), &copy.node);
+    let name = service.name.bare();
+    let node = &copy.node;
     let summary = sentence!("An access rule of {name} is ignored, because the server on {node} refuses it", name, node);
     let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{}/access", service.name), summary)
         .cause(copy.figures.refused_rules.join("; "))
@@ -225,7 +228,8 @@ fn refused_rules(service: &ServiceStatus, database: &DatabaseStatus) -> Option<P
 /// A package upgrade does not restart the servers of the cluster.
 fn replaced_program(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
     let outdated = || database.copies.iter().filter_map(|it| Some((&it.node, it.figures.replaced_program.as_ref()?)));
-    let ((first, program), name) = (outdated().next()?, service.name.bare());
+    let (first, program) = outdated().next()?;
+    let name = service.name.bare();
     let all: Vec<_> = outdated().map(|(node, _)| node.clone()).collect();
     let nodes = super::problem::list(&all);
     let summary = sentence!("{name} still runs the previous program on {nodes}", name, nodes);
@@ -240,7 +244,9 @@ fn replaced_program(service: &ServiceStatus, database: &DatabaseStatus) -> Optio
 }
 
 fn unusable(service: &ServiceStatus, database: &DatabaseStatus, copy: &CopyStatus) -> Option<Problem> {
-    let (name, node, full_name) = (service.name.bare(), &copy.node, service.name.clone());
+    let name = service.name.bare();
+    let node = &copy.node;
+    let full_name = service.name.clone();
     let problem = |summary| Problem::new(ProblemKind::ServiceDegraded, &format!("{}/{node}", service.name), summary);
     let primary = database.primary.as_ref().and_then(|primary| database.copy(primary));
     let is_in_service = !matches!(copy.role, CopyRole::Stopped | CopyRole::Offline | CopyRole::Starting);

@@ -101,7 +101,8 @@ pub(super) fn problems(
         false => sentence!("If such a node fails, its services stay down."),
     };
     for unprotected in by_acceptance(ProblemKind::NoFenceMethod, unprotected, records, now) {
-        let (first, nodes) = (&unprotected[0], list(&unprotected));
+        let first = &unprotected[0];
+        let nodes = list(&unprotected);
         let problem = Problem::new(ProblemKind::NoFenceMethod, &nodes, sentence!("No fence method for {nodes}", nodes))
             .next(consequence.clone())
             .advice(sentence!("Add a fence device, then give each node a fence method."))
@@ -224,7 +225,8 @@ fn findings(findings: &[(Finding, Time)], has_failed: &impl Fn(&NodeName) -> boo
 }
 
 fn unpaired(all: &[NodeName]) -> Option<Problem> {
-    let (first, nodes) = (all.first()?, list(all));
+    let first = all.first()?;
+    let nodes = list(all);
     let problem = Problem::new(ProblemKind::Ricci, "unpaired", sentence!("luci is not paired with {nodes}", nodes))
         .next(sentence!("If the paired nodes fail, luci loses the cluster until one of them is back."))
         .advice(sentence!("Pair each node on its page."))

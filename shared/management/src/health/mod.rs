@@ -103,7 +103,9 @@ impl Health {
     /// The health while luci itself works on the cluster.
     pub fn during(mut self, work: &TaskActivity) -> Self {
         for problem in self.problems.iter_mut().filter(|problem| work.causes(problem)) {
-            (problem.planned, problem.advice, problem.remedies) = (true, None, Vec::new());
+            problem.planned = true;
+            problem.advice = None;
+            problem.remedies = Vec::new();
         }
         self.problems.sort_by_key(|problem| (std::cmp::Reverse(problem.severity), problem.planned));
         self.work = Some(work.clone());
@@ -142,7 +144,8 @@ impl Health {
 
     /// The problems to show beside the leading one: no waiting risks, and nothing that the work in progress implies.
     pub fn others(&self) -> impl Iterator<Item = &Problem> {
-        let (leading, is_disturbed) = (self.leading(), self.is_disturbed());
+        let leading = self.leading();
+        let is_disturbed = self.is_disturbed();
         // The headline of work on a node does not tell that writes have lost their second copy.
         let is_on_node = self.work.as_ref().is_some_and(|work| work.node.is_some());
         self.problems.iter().filter(move |problem| {
@@ -184,7 +187,8 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
         if let Some((key, one)) = records.acceptances.iter().find(|(key, one)| one.until > now && covers(key, problem))
         {
             // The key is what withdraws the acceptance.
-            (problem.key, problem.accepted) = (key.clone(), Some(one.clone()));
+            problem.key = key.clone();
+            problem.accepted = Some(one.clone());
         }
     }
     problems.sort_by_key(|problem| (std::cmp::Reverse(problem.severity), problem.kind));

@@ -184,7 +184,8 @@ fn remaining_method(node: &NodeStatus, fencing: &FencingStatus) -> Option<Senten
 
 /// Only the quorum device can have the missing votes if all nodes are online.
 fn quorum_device(status: &ClusterStatus) -> Option<Problem> {
-    let (votes, expected) = (status.quorum.votes?, status.quorum.votes_expected?);
+    let votes = status.quorum.votes?;
+    let expected = status.quorum.votes_expected?;
     let all_online = status.nodes.iter().all(|node| node.online || !node.configured);
     (all_online && votes < expected).then(|| {
         let summary = sentence!("Only {votes} of {expected} votes although all nodes are online", votes, expected);
@@ -208,7 +209,8 @@ fn connectivity(node: &NodeStatus) -> Option<Problem> {
 fn weighted_checks(node: &NodeStatus) -> Option<Problem> {
     let weighted = || node.targets.iter().filter(|target| target.weight.is_some());
     let since = weighted().map(|target| target.since).max().filter(|_| weighted().all(|target| !target.reached))?;
-    let (check, node) = (weighted().map(|target| target.name.as_str()).collect::<Vec<_>>().join(", "), &node.name);
+    let check = weighted().map(|target| target.name.as_str()).collect::<Vec<_>>().join(", ");
+    let node = &node.name;
     let problem = Problem::of_node(ProblemKind::Connectivity, node, sentence!("{check} fails on {node}", check, node));
     Some(problem.since(since).advice(sentence!("Run its command on {node}, and repair what it checks.", node)))
 }
@@ -235,7 +237,8 @@ fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
     let problem = Problem::new(kind, &subject, alarm.cause.clone());
     let problem =
         problem.remedies((alarm.kind == AlarmKind::FenceMethod).then(|| Remedy::TestFencing { node: node.clone() }));
-    let (nodes, services) = (vec![node.clone()], alarm.service.iter().cloned().collect());
+    let nodes = vec![node.clone()];
+    let services = alarm.service.iter().cloned().collect();
     let is_difference = alarm.kind == AlarmKind::Files;
     let problem = problem.remedies(is_difference.then_some(Remedy::CheckAgain));
     let key = difference_key(node, alarm).unwrap_or_else(|| problem.key.clone());

@@ -105,7 +105,8 @@ impl TaskActivity {
     pub(super) fn causes(&self, problem: &Problem) -> bool {
         let is_of_node = self.node.as_ref().is_some_and(|node| problem.nodes == std::slice::from_ref(node));
         let is_of_service = self.service.as_ref().is_some_and(|service| problem.services.contains(service));
-        let (is_recovering, is_warning) = (problem.advice.is_none(), problem.severity == Severity::Warning);
+        let is_recovering = problem.advice.is_none();
+        let is_warning = problem.severity == Severity::Warning;
         match problem.kind {
             kind if self.kind == WorkKind::Creation => kind == ProblemKind::Replication && is_of_service,
             kind if self.kind == WorkKind::Copies => kind == ProblemKind::Replication && is_of_service && is_warning,
@@ -136,7 +137,8 @@ fn new_node(status: &ClusterStatus) -> Option<&NodeName> {
 pub(super) fn abandoned(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
     let tasks = status.evidence.iter().flat_map(|evidence| &evidence.tasks);
     tasks.filter(|task| !task.is_running).filter_map(|task| {
-        let (host, id) = (&status.nodes.iter().find(|node| node.local)?.name, shell_word(&task.id));
+        let host = &status.nodes.iter().find(|node| node.local)?.name;
+        let id = shell_word(&task.id);
         let problem = if let Some(node) = task.left_in_standby(status) {
             Problem::of_node(ProblemKind::Task, node, sentence!("An interrupted task has left {node} in standby", node))
                 .advice(sentence!("To undo it, run on any node: clusvcadm --unstandby {node}", node))

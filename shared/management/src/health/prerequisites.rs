@@ -34,7 +34,9 @@ pub(super) fn lacks(service: &ServiceStatus) -> Vec<PrerequisiteProblem<'_>> {
 }
 
 fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<PrerequisiteProblem<'a>> {
-    let (name, node, word) = (folder.name.as_str(), &copy.node, shell_word(&folder.name));
+    let name = folder.name.as_str();
+    let node = &copy.node;
+    let word = shell_word(&folder.name);
     let outdated = || sentence!("The copy of the folder {name} on {node} may lack writes", name, node);
     let (code, summary, advice, command) = match (copy.report.state, folder.protection()) {
         (FolderState::DiskFailed, _) => (

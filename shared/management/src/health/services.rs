@@ -172,7 +172,8 @@ fn agent_failure(failure: &Failure, meaning: Sentence) -> Option<AgentFailure> {
 }
 
 fn down(service: &ServiceStatus) -> Problem {
-    let (name, full_name) = (service.name.bare(), service.name.clone());
+    let name = service.name.bare();
+    let full_name = service.name.clone();
     let cause = match &service.failure {
         Some(failure) => sentence!("{why} ({failure})", why = why(service), failure = failure_text(failure)).into(),
         None => why(service),

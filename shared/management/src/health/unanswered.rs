@@ -45,7 +45,8 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     ]);
     let degraded = known.iter().filter(|it| matches!(it.kind, ProblemKind::Replication | ProblemKind::ServiceDegraded));
     let degraded: BTreeSet<&ServiceName> = degraded.flat_map(|problem| &problem.services).collect();
-    let (mut weak, mut unknown) = (BTreeMap::<String, WeakPoint>::new(), BTreeMap::<String, Problem>::new());
+    let mut weak = BTreeMap::<String, WeakPoint>::new();
+    let mut unknown = BTreeMap::<String, Problem>::new();
     for service in status.services.iter().filter(|service| !has_failed(service) || passes_a_check(service)) {
         let Some(evidence) = &service.evidence else { continue };
         let is_accepted = |key: &str| records.acceptances.get(key).is_some_and(|one| one.until > now);
@@ -97,7 +98,8 @@ fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
     if since.is_some_and(|since| now.since_ms(since) <= limit_ms) {
         return None;
     }
-    let (name, word) = (service.name.bare(), shell_word(&service.name));
+    let name = service.name.bare();
+    let word = shell_word(&service.name);
     let problem = Problem::new(
         ProblemKind::NotServed,
         service.name.as_str(),
@@ -124,8 +126,10 @@ fn of_check(check: &CheckResult, summary: impl Into<Text>) -> Problem {
 }
 
 fn silent(evidence: &FenceEvidence) -> Problem {
-    let (FenceEvidence { node, by, .. }, check) = (evidence, evidence.check());
-    let (by, word) = (by.as_ref().unwrap_or(node), shell_word(node));
+    let FenceEvidence { node, by, .. } = evidence;
+    let check = evidence.check();
+    let by = by.as_ref().unwrap_or(node);
+    let word = shell_word(node);
     of_check(&check, sentence!("{by} may be unable to fence {node}", by, node))
         .cause(check.text)
         .next(sentence!("Further queries wait up to 6 hours, because failed logins can lock the account."))
@@ -280,7 +284,8 @@ fn untested_backups(service: &ServiceStatus, known: &[Problem]) -> Option<Proble
     if known.iter().any(|it| it.kind == ProblemKind::Backup && it.services.contains(&service.name)) {
         return None;
     }
-    let (name, node) = (service.name.bare(), service.owner.as_ref()?);
+    let name = service.name.bare();
+    let node = service.owner.as_ref()?;
     let summary = sentence!("No restore of {name} has been tested", name);
     let problem = Problem::new(ProblemKind::NoEvidence, &format!("{}/restore", service.name), summary);
     let problem = match backup.tests_weekly {

@@ -76,7 +76,9 @@ pub fn edits(document: &Document, devices: &[PowerDevice], watchdog: Option<&Att
     let mut edits: Vec<Edit> = devices.iter().map(|device| define(document, device)).collect();
     let watchdog_name = watchdogs(document).into_iter().next().unwrap_or_else(|| watchdog::NAME.to_owned());
     if let Some(attributes) = watchdog {
-        let (name, agent, attributes) = (watchdog_name.clone(), watchdog::AGENT.to_owned(), attributes.clone());
+        let name = watchdog_name.clone();
+        let agent = watchdog::AGENT.to_owned();
+        let attributes = attributes.clone();
         // A device of another type with this name must not become the watchdog.
         let is_new = watchdogs(document).is_empty();
         edits.push(if is_new { Edit::AddFenceDevice { name, agent, attributes } } else { change(name, attributes) });

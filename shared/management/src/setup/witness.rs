@@ -121,7 +121,8 @@ impl ProbeWitness {
 
     /// The reason to refuse the witness, or else a warning if it is a guest of the cluster.
     pub fn judge(&self, conf: &Conf, probes: &[(NodeName, WitnessProbe)]) -> Result<Option<Sentence>, Sentence> {
-        let (host, port) = (&self.host, self.port);
+        let host = &self.host;
+        let port = self.port;
         // This comes first: it also explains why the other nodes fail.
         if let Some((node, _)) = probes.iter().find(|(_, probe)| *probe == WitnessProbe::OwnAddress) {
             return Err(on_node(host, node));

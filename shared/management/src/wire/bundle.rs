@@ -159,7 +159,8 @@ impl Bundle {
         lines.sort_by_key(|(_, entry)| entry.at_us);
         let mut journal = String::new();
         for (node, LogEntry { at_us, program, level, text }) in lines {
-            let (at, text) = (time_text(*at_us), text.replace('\n', "\n    "));
+            let at = time_text(*at_us);
+            let text = text.replace('\n', "\n    ");
             // Writing to a String cannot fail.
             let _ = writeln!(journal, "{at} {node} {program}: {}{text}", level.prefix());
         }

@@ -228,7 +228,8 @@ impl Selection {
             return true;
         }
         // The search sees only masked text, so that it cannot be used to guess a secret.
-        let (program, text) = (self.clean(&record.entry.program), self.clean(&record.entry.text));
+        let program = self.clean(&record.entry.program);
+        let text = self.clean(&record.entry.text);
         let searched = format!("{program} {text}").to_lowercase();
         if !self.words.iter().all(|word| searched.contains(word.as_str())) {
             return true;

@@ -138,7 +138,8 @@ impl Counters {
     pub fn usage(&self, earlier: &Self, elapsed_ms: u64, disks: Vec<FileSystem>) -> NodeUsage {
         let grown = |counter: fn(&Self) -> u64| counter(self).saturating_sub(counter(earlier));
         let rate = |counter: fn(&Self) -> u64| grown(counter).saturating_mul(1000) / elapsed_ms.max(1);
-        let (busy, idle) = (grown(|it| it.busy_ticks), grown(|it| it.idle_ticks));
+        let busy = grown(|it| it.busy_ticks);
+        let idle = grown(|it| it.idle_ticks);
         let filled = |disk: &FileSystem| permille(disk.size_bytes.saturating_sub(disk.free_bytes), disk.size_bytes);
         let disk = disks.into_iter().max_by_key(filled).unwrap_or_default();
         let load = Load {

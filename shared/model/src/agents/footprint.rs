@@ -320,7 +320,8 @@ pub fn rivals(services: &[Service]) -> ServiceConflicts {
         .collect();
     let mut rivals = ServiceConflicts::new();
     for (first, second, thing) in collisions(resources.iter().map(|(_, resource)| *resource)) {
-        let (first, second) = (resources[first], resources[second]);
+        let first = resources[first];
+        let second = resources[second];
         if first.0 == second.0 {
             continue;
         }

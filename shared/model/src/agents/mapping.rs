@@ -453,7 +453,8 @@ fn compose_parameter(
 
 /// If neither is set, the agent uses the distribution's default configuration path.
 fn compose_apache_config(resource: &Resource, mut put: impl FnMut(&str, String)) {
-    let (root, file) = (value(resource, "server_root"), value(resource, "config_file"));
+    let root = value(resource, "server_root");
+    let file = value(resource, "config_file");
     if root.is_none() && file.is_none() {
         return;
     }

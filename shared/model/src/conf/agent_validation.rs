@@ -102,7 +102,8 @@ fn runs(loaded: &LoadedConf) -> BTreeMap<(ServiceName, ResourceName), Question> 
         let definitions = mapping::definition_files(&located.resource);
         let copies = conf.service(&located.service).filter(|_| located.resource.kind == replicated::ELEMENT);
         let copies = copies.map(|service| conf.count_replicas(service));
-        let (service, resource) = (located.service, located.resource.name);
+        let service = located.service;
+        let resource = located.resource.name;
         let key = (service.clone(), resource.clone());
         let question =
             Question { service, resource, place, provider, agent, parameters, definitions, behind_storage, copies };
@@ -164,7 +165,9 @@ fn is_storage(resource: &Resource) -> bool {
 /// The findings for one resource. `schema`: its agent's metadata, if available.
 pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &ValidationOutcome) -> Vec<Finding> {
     let mut found = Vec::new();
-    let (resource, service, agent) = (&question.resource, &question.service, question.runner());
+    let resource = &question.resource;
+    let service = &question.service;
+    let agent = question.runner();
     let mut tell = |rule: &str, severity, text: Sentence, hint: Sentence| {
         found.push(Finding::new(rule, severity, question.place.clone(), text, hint));
     };

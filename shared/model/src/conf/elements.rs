@@ -202,7 +202,8 @@ pub const fn row(path: &str, name: &str) -> &'static Attribute {
 
 /// `==` on strings is not available at compile time.
 const fn is_same(one: &str, other: &str) -> bool {
-    let (one, other) = (one.as_bytes(), other.as_bytes());
+    let one = one.as_bytes();
+    let other = other.as_bytes();
     let mut place = 0;
     while place < one.len() && place < other.len() && one[place] == other[place] {
         place += 1;

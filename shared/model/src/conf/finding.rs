@@ -63,7 +63,8 @@ impl From<SerializedFinding> for Finding {
 
 impl From<Finding> for SerializedFinding {
     fn from(Finding { rule, severity, place, text, hint }: Finding) -> Self {
-        let (sentence, hint_sentence) = (text.sentence().cloned(), hint.sentence().cloned());
+        let sentence = text.sentence().cloned();
+        let hint_sentence = hint.sentence().cloned();
         Self { rule, severity, place, text: text.into(), hint: hint.into(), sentence, hint_sentence }
     }
 }

@@ -416,7 +416,8 @@ impl Reader<'_> {
             let read = |text| placement::read_names(text, |name| self.service_names.contains(name));
             attribute(name).map(read).unwrap_or_default()
         };
-        let (depend, after) = (names("depend"), names("after"));
+        let depend = names("depend");
+        let after = names("after");
         let [require, prefer] = [REQUIRE, PREFER].map(|kind| placement::conditions(self.document, element, kind));
         Some(Service {
             instance: instance.map(|instance| ServiceName::from(format!("service:{instance}"))),
@@ -519,7 +520,8 @@ impl Reader<'_> {
         self.resources.push(LocatedResource { element, service: service.clone(), resource: resource.clone() });
         // A promotion never overlaps; the check reports the mark.
         if kind == replicated::ELEMENT {
-            (resource.isolation.overlaps, resource.isolation.always_ready) = (false, false);
+            resource.isolation.overlaps = false;
+            resource.isolation.always_ready = false;
         }
         let here = Ancestor { kind, attributes: &attributes, above: Some(above) };
         resource.children = self.read_children(element, service, &here, names);

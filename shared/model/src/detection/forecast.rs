@@ -141,7 +141,8 @@ impl FencingTimes {
 
     /// How the failure is detected and fenced.
     pub fn how(&self) -> Sentence {
-        let (time, method) = (seconds(self.detected_ms), &self.method);
+        let time = seconds(self.detected_ms);
+        let method = &self.method;
         if !self.uses_fencing() {
             sentence!("detected by timeout after {time} s, without fencing", time)
         } else if self.is_detected_early {
@@ -215,7 +216,8 @@ impl Forecast {
         let armed =
             status.node(&self.node).and_then(|node| node.watchdog.as_ref()).filter(|it| it.wait_ms < fencing_ms);
         if let Some((armed, method)) = armed.zip(conf.node(&self.node).and_then(Node::watchdog_method)) {
-            (fencing_ms, recovery.method) = (armed.wait_ms, method.name.clone());
+            fencing_ms = armed.wait_ms;
+            recovery.method = method.name.clone();
         }
         recovery.fenced_ms = recovery.detected_ms.saturating_add(fencing_ms);
     }

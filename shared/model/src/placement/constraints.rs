@@ -168,7 +168,8 @@ impl Breach<'_> {
 }
 
 fn free_amount(name: &NodeName, dimension: Dimension, needed: u64, free: u64) -> Sentence {
-    let (needed, free) = (dimension.write(needed), dimension.write(free));
+    let needed = dimension.write(needed);
+    let free = dimension.write(free);
     match dimension {
         Dimension::Memory => sentence!("free memory on {name}: {free}, needed: {needed}", name, free, needed),
         Dimension::Cpus => sentence!("free processors on {name}: {free}, needed: {needed}", name, free, needed),

@@ -244,7 +244,8 @@ pub struct FenceDeviceRun {
 impl FenceDeviceRun {
     /// For a device whose agent is not run.
     pub fn refused(device: &FenceInstance, why: &str) -> Self {
-        let (agent, device) = (device.agent.clone(), device.device.clone());
+        let agent = device.agent.clone();
+        let device = device.device.clone();
         Self { device, agent, code: Some(1), output: why.to_owned(), duration_ms: 0 }
     }
 

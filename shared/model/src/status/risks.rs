@@ -33,7 +33,8 @@ pub fn meant<'a>(key: &str, known: impl IntoIterator<Item = &'a String>) -> BTre
 impl AcceptedRisk {
     /// The changes that save or withdraw it. A long reason is shortened.
     pub fn changes(&self, now: Time) -> [AttributeChange; 3] {
-        let (id, term) = (crate::conf::digest(&self.key).0, plain_value(&format!("{} {}", self.until.0, self.by)));
+        let id = crate::conf::digest(&self.key).0;
+        let term = plain_value(&format!("{} {}", self.until.0, self.by));
         [("key", self.key.clone()), ("reason", plain_value(&self.reason)), ("term", term)].map(|(part, value)| {
             AttributeChange {
                 scope: Scope::Cluster,
@@ -48,7 +49,8 @@ impl AcceptedRisk {
         let read = |(name, key): (&String, &String)| {
             let stem = name.strip_suffix("key").filter(|stem| stem.starts_with(PREFIX))?;
             let (until, by) = values.get(&format!("{stem}term"))?.split_once(' ')?;
-            let (reason, until) = (values.get(&format!("{stem}reason"))?.clone(), Time(until.parse().ok()?));
+            let reason = values.get(&format!("{stem}reason"))?.clone();
+            let until = Time(until.parse().ok()?);
             (until > now).then(|| Self { key: key.clone(), by: by.to_owned(), reason, until })
         };
         values.iter().filter_map(read).collect()

@@ -185,7 +185,8 @@ impl Failure {
 
     /// Like `sentence`, with the node. Without a cause, the last line of the output takes its place.
     pub fn with_node(&self) -> Sentence {
-        let (node, failure) = (&self.node, self.call());
+        let node = &self.node;
+        let failure = self.call();
         match self.cause().or_else(|| self.last_line()) {
             Some(output) => sentence!("{failure} on {node}: {output}", failure, node, output),
             None => sentence!("{failure} on {node}", failure, node),

@@ -39,7 +39,8 @@ impl TaskMark {
     }
 
     pub fn renewal(&self, now: Time) -> AttributeChange {
-        let (node, origin) = (self.node.as_ref().map_or("", NodeName::as_str), self.origin.replace('|', " "));
+        let node = self.node.as_ref().map_or("", NodeName::as_str);
+        let origin = self.origin.replace('|', " ");
         let value = format!("{}|{}|{node}|{origin}|{}", now.0, self.since.0, self.title);
         AttributeChange { value: Some(plain_value(&value)), ..Self::end(&self.id) }
     }

@@ -115,7 +115,8 @@ fn changes_of_project(
     node: &NodeName,
     InspectedProject { application, project, .. }: &InspectedProject,
 ) -> Vec<Sentence> {
-    let (path, started) = (application.data_folder(), selection::started(project, application));
+    let path = application.data_folder();
+    let started = selection::started(project, application);
     let needed = if application.needed.is_empty() { started.clone() } else { selection::needed(project, application) };
     let all = [
         listed(project.parts.iter().map(|part| &part.name))
@@ -135,7 +136,9 @@ fn changes_of_project(
 }
 
 fn changes(wanted: &ApplicationSpec, survey: &Survey) -> Vec<Sentence> {
-    let (node, address, name) = (&survey.source, &wanted.address, &wanted.name);
+    let node = &survey.source;
+    let address = &wanted.address;
+    let name = &wanted.name;
     let nodes = listed(wanted.nodes.iter().filter(|it| *it != node).map(|it| &it.0));
     let mut all = Vec::from_iter(nodes.map(|nodes| sentence!("Copy the images from {node} to {nodes}", node, nodes)));
     all.extend(survey.projects().flat_map(|found| changes_of_project(node, found)));
@@ -156,7 +159,8 @@ fn changes(wanted: &ApplicationSpec, survey: &Survey) -> Vec<Sentence> {
 
 /// Of the service that a project joins.
 async fn owner(cluster: &dyn Cluster, service: &ServiceName) -> Result<NodeName> {
-    let (view, name) = (cluster.view().await, service.bare());
+    let view = cluster.view().await;
+    let name = service.bare();
     let own = view.require_live()?.service(service).filter(|own| own.state == ServiceState::Started && !own.frozen);
     let text = || sentence!("{name} must run, and must not be frozen, while a project joins it", name);
     own.and_then(|own| own.owner.clone()).ok_or_else(|| Failure::refused(text()))
@@ -236,7 +240,8 @@ impl AddApplication {
             (self.layout.is_none() && self.joins != Some(DirectoryLocation::OnOwner)).then(|| ctx.task.id().to_owned());
         let mut texts = Vec::new();
         for (application, tags) in [self.others.clone(), vec![(self.application.clone(), self.tags.clone())]].concat() {
-            let (from, mark) = (self.nodes.iter().take(1).cloned().collect(), mark.clone());
+            let from = self.nodes.iter().take(1).cloned().collect();
+            let mark = mark.clone();
             let step = match step {
                 Step::Pin => ApplicationStep::Pin { application, mark },
                 _ => ApplicationStep::Fetch { application, from, tags, mark },
@@ -252,7 +257,8 @@ impl AddApplication {
             return Ok(saved(None));
         }
         // A task can be retried long after its review, when another service has taken the address.
-        let (text, mut projects) = (ctx.cluster.conf().await?, self.projects());
+        let text = ctx.cluster.conf().await?;
+        let mut projects = self.projects();
         check_edits(&text, &self.edits(&text)?)?;
         projects.reverse();
         // An older ricci copies everything after the stop.

@@ -41,7 +41,8 @@ impl LeavingProject {
         service: &Service,
         ConfiguredProject { resource, application, .. }: ConfiguredProject,
     ) -> Result<Self> {
-        let (name, Application { project, directory, needed, .. }) = (service.name.bare(), &application);
+        let name = service.name.bare();
+        let Application { project, directory, needed, .. } = &application;
         let Some(owner) = owner(view, &service.name).cloned() else {
             return Err(Failure::refused(sentence!(
                 "{name} must run, and must not be frozen, while a project leaves it",
@@ -72,8 +73,9 @@ impl LeavingProject {
     }
 
     pub(super) fn changes(&self) -> Vec<Sentence> {
-        let (name, node, Application { project, directory, .. }) =
-            (self.service.bare(), &self.owner, &self.application);
+        let name = self.service.bare();
+        let node = &self.owner;
+        let Application { project, directory, .. } = &self.application;
         let all = [
             Some(sentence!(
                 "Stop {project}, and remove it from the service {name}, whose other containers keep running",
@@ -108,7 +110,8 @@ impl LeavingProject {
 
     /// Then no other node runs the project, and this one has its newest data.
     async fn require_owner(&self, ctx: &Context<'_>) -> Result<()> {
-        let (name, node) = (self.service.bare(), &self.owner);
+        let name = self.service.bare();
+        let node = &self.owner;
         if owner(&ctx.cluster.view().await, &self.service) == Some(node) {
             return Ok(());
         }

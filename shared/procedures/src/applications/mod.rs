@@ -61,7 +61,8 @@ fn not_ready(view: &View, service: &ServiceName) -> Option<Sentence> {
 
 /// Like `Start::run`, but waits for containers that migrate their data.
 async fn answer_patiently(start: &Start<'_>) -> Result<Text> {
-    let (Start { ctx, service }, answer) = (start, start.run().await);
+    let Start { ctx, service } = start;
+    let answer = start.run().await;
     let (Err(Failure::Refused(_)), Some(cause)) = (&answer, not_ready(&ctx.cluster.view().await, service)) else {
         return answer;
     };

@@ -41,7 +41,8 @@ pub struct MoveVolumes {
 
 /// `entry`: the store that the administrator has entered.
 async fn choose(search: &Search<'_>, service: &Service, entry: &str) -> Result<String> {
-    let (directory, mut given) = (&search.application.directory, None);
+    let directory = &search.application.directory;
+    let mut given = None;
     for other in Application::all_of(service) {
         given = store::parse(entry, &other.directory)?;
     }
@@ -54,14 +55,16 @@ async fn choose(search: &Search<'_>, service: &Service, entry: &str) -> Result<S
 }
 
 fn changes(application: &Application) -> impl Iterator<Item = Sentence> {
-    let (from, to) = (application.without_store().data_folder(), application.data_folder());
+    let from = application.without_store().data_folder();
+    let to = application.data_folder();
     [sentence!("Move {from} to {to}", from, to)].into_iter().chain(store::backup_text(application))
 }
 
 impl MoveVolumes {
     /// `entry`: the store; empty for the default. There are no steps if every project has a store.
     pub async fn plan(cluster: &dyn Cluster, service: &ServiceName, entry: &str) -> Result<(Review, Option<Self>)> {
-        let (conf, name) = (model(&cluster.conf().await?)?, service.bare());
+        let conf = model(&cluster.conf().await?)?;
+        let name = service.bare();
         let own = conf.service(service).filter(|it| Application::all_of(it).next().is_some());
         let own = own.ok_or_else(|| Failure::NoSuch { what: "application", name: name.to_owned() })?;
         let (moved, mut projects): (Vec<_>, Vec<_>) =
@@ -70,7 +73,8 @@ impl MoveVolumes {
             let Some(other) = moved.iter().find(|it| !entry.is_empty() && it.store_path() != Some(entry)) else {
                 return Ok((Review::default(), None));
             };
-            let (name, path) = (&other.project, other.data_folder());
+            let name = &other.project;
+            let path = other.data_folder();
             return Err(Failure::refused(sentence!("The volumes of {name} are in {path}", name, path)));
         }
         let nodes = nodes_of(&conf, std::slice::from_ref(service));
@@ -90,7 +94,8 @@ impl MoveVolumes {
 
     /// Fails if a project has left, or has got another directory or store.
     async fn is_saved(&self, cluster: &dyn Cluster) -> Result<bool> {
-        let (conf, mut is_saved) = (model(&cluster.conf().await?)?, true);
+        let conf = model(&cluster.conf().await?)?;
+        let mut is_saved = true;
         for planned in &self.projects {
             let now = edits::find(&conf, &self.service, &planned.project).ok_or_else(outdated)?.application;
             if now.directory != planned.directory || (now.store_path().is_some() && now.store != planned.store) {
@@ -104,7 +109,8 @@ impl MoveVolumes {
     /// Every node must read what the owner has written, unless the service mounts the store.
     async fn prove(&self, ctx: &Context<'_>) -> Result<()> {
         let conf = model(&ctx.cluster.conf().await?)?;
-        let (own, mark) = (conf.service(&self.service).ok_or_else(outdated)?, || ctx.task.id().to_owned());
+        let own = conf.service(&self.service).ok_or_else(outdated)?;
+        let mark = || ctx.task.id().to_owned();
         for project in &self.projects {
             if project.store_path().is_some_and(|it| store::follows(own, it)) {
                 continue;
@@ -122,7 +128,8 @@ impl MoveVolumes {
         if self.is_saved(ctx.cluster).await? {
             return Ok(saved(None));
         }
-        let (service, name) = (&self.service, self.service.bare());
+        let service = &self.service;
+        let name = self.service.bare();
         // An earlier attempt may have left it disabled, and only the owner has the files.
         folders::enable_again(ctx, service).await?;
         Start { ctx, service }.until(folders::STOP_WAIT, &|own| !cluster::is_changing(own)).await?;

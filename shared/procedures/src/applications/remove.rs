@@ -108,7 +108,8 @@ fn is_gone(view: &View, service: &ServiceName) -> bool {
 impl RemoveApplication {
     /// There are no steps if the review has errors. `project`: one of several; empty: all.
     pub async fn plan(cluster: &dyn Cluster, service: &ServiceName, project: &str) -> Result<(Review, Option<Self>)> {
-        let (text, name) = (cluster.conf().await?, service.bare());
+        let text = cluster.conf().await?;
+        let name = service.bare();
         let conf = model(&text)?;
         let own = conf.service(service).filter(|it| Application::all_of(it).next().is_some());
         let own = own.ok_or_else(|| Failure::NoSuch { what: "application", name: name.to_owned() })?;
@@ -130,7 +131,8 @@ impl RemoveApplication {
             return Ok((review, Some(plan)));
         }
         check_edits(&text, &edits::remove(&conf, service))?;
-        let (mut review, mut nodes) = (Review::default(), vec![preferred_node(cluster, &conf, service).await?]);
+        let mut review = Review::default();
+        let mut nodes = vec![preferred_node(cluster, &conf, service).await?];
         let mut folder = None;
         if let Some(name) = folder_of(own)? {
             let query = FolderQuery { name: name.clone(), mountpoint: None };
@@ -140,7 +142,8 @@ impl RemoveApplication {
             folder = Some(Folder { name: name.clone(), id: id.unwrap_or_default() });
         }
         let Some(node) = nodes.first().filter(|_| !review.has_errors()) else { return Ok((review, None)) };
-        let (projects, addresses) = (Vec::from_iter(Application::all_of(own)), edits::addresses(own));
+        let projects = Vec::from_iter(Application::all_of(own));
+        let addresses = edits::addresses(own);
         let names = Vec::from_iter(projects.iter().map(|it| it.project.as_str())).join(", ");
         let changes = [
             sentence!("Stop the service {name}, and remove it from the cluster", name),
@@ -225,7 +228,8 @@ impl RemoveApplication {
         if !self.is_configured(ctx).await? {
             return Ok(saved(None));
         }
-        let (service, node) = (&self.service, ctx.node()?);
+        let service = &self.service;
+        let node = ctx.node()?;
         guard::folder_data(ctx, node, self.copy_name()).await?.ok_or_else(|| guard::too_old(node))?;
         if let Some(leaving) = &self.leaving {
             return leaving.save(ctx, self.addresses.clone()).await;
@@ -308,7 +312,8 @@ impl Procedure for RemoveApplication {
 
     /// The reviewed data is copied. Plain Compose starts, and space is freed, only with that copy and without the service.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
-        let (is_configured, is_mounted) = (self.is_configured(ctx).await?, self.mounted(ctx).await?.is_some());
+        let is_configured = self.is_configured(ctx).await?;
+        let is_mounted = self.mounted(ctx).await?.is_some();
         match &self.folder {
             _ if (is_configured && step != Step::Move) || (is_mounted && !is_configured) => Err(outdated()),
             Some(Folder { name, id }) if is_mounted => guard::require_identity(ctx, name, id).await,

@@ -76,7 +76,8 @@ impl Search<'_> {
     /// The store of another project with the same kind of storage, or else one beside the projects.
     pub(super) async fn in_service(&self, service: &Service) -> Result<Option<String>> {
         let directory = &self.application.directory;
-        let (follows, beside) = (store::follows(service, directory), store::beside_projects(service, directory));
+        let follows = store::follows(service, directory);
+        let beside = store::beside_projects(service, directory);
         let mut stores = Application::all_of(service).filter_map(|it| it.store_path().map(str::to_owned));
         match stores.find(|it| follows || !store::follows(service, it)) {
             Some(store) => Ok(Some(store)),
@@ -104,8 +105,10 @@ pub(super) async fn choose(
     conf: &Conf,
     InspectedProject { application, project, earlier_data, .. }: &InspectedProject,
 ) -> Result<(Option<String>, Option<Finding>)> {
-    let (search, name) = (Search { cluster, nodes: &wanted.nodes, application }, &wanted.name);
-    let (is_supported, is_inside) = (is_supported(cluster).await, *earlier_data == Some(application.data_folder()));
+    let search = Search { cluster, nodes: &wanted.nodes, application };
+    let name = &wanted.name;
+    let is_supported = is_supported(cluster).await;
+    let is_inside = *earlier_data == Some(application.data_folder());
     let store = match wanted.store.as_deref() {
         Some(NO_STORE) => wanted.store.clone(),
         Some(_) if !is_supported => return Err(unsupported()),

@@ -28,11 +28,13 @@ async fn read(cluster: &dyn Cluster, wanted: &ApplicationSpec) -> Hosts {
 
 /// The project in the directory, or those that run below it.
 async fn read_all(cluster: &dyn Cluster, wanted: &ApplicationSpec) -> Vec<(ApplicationSpec, Hosts)> {
-    let (hosts, mut all) = (read(cluster, wanted).await, Vec::new());
+    let hosts = read(cluster, wanted).await;
+    let mut all = Vec::new();
     let Some((node, below)) = hosts.below(wanted) else { return vec![(wanted.clone(), hosts)] };
     for directory in below {
         let mut own = wanted.clone();
-        (own.source, own.query.shared_folder) = (Some(node.clone()), Some(wanted.folder().clone()));
+        own.source = Some(node.clone());
+        own.query.shared_folder = Some(wanted.folder().clone());
         own.query.directory.clone_from(directory);
         let hosts = read(cluster, &own).await;
         all.push((own, hosts));
@@ -56,7 +58,9 @@ impl Survey {
         wanted: &ApplicationSpec,
         conf: &Conf,
     ) -> Result<std::result::Result<Self, Review>> {
-        let (mut projects, mut findings, mut has_older_node) = (Vec::new(), Vec::new(), false);
+        let mut projects = Vec::new();
+        let mut findings = Vec::new();
+        let mut has_older_node = false;
         for (own, hosts) in read_all(cluster, wanted).await {
             let (source, found) = match hosts.source(&own) {
                 Ok(source) => source,

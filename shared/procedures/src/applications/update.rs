@@ -71,7 +71,9 @@ impl UpdateApplication {
         project: &str,
         source: ImageSource,
     ) -> Result<(Review, Self)> {
-        let (conf, view, name) = (model(&cluster.conf().await?)?, cluster.view().await, service.bare());
+        let conf = model(&cluster.conf().await?)?;
+        let view = cluster.view().await;
+        let name = service.bare();
         let missing = || Failure::NoSuch {
             what: "application",
             name: if project.is_empty() { name } else { project }.to_owned(),
@@ -137,7 +139,8 @@ impl UpdateApplication {
     }
 
     async fn fetch(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (ApplicationStepResult { images, tags, .. }, own) = (self.chosen(ctx).await?, ctx.node()?);
+        let ApplicationStepResult { images, tags, .. } = self.chosen(ctx).await?;
+        let own = ctx.node()?;
         let mut from: Vec<NodeName> = self.nodes.iter().filter(|node| *node != own).cloned().collect();
         from.sort_by_key(|node| Some(node) != self.owner.as_ref());
         run(
@@ -162,7 +165,8 @@ impl UpdateApplication {
     }
 
     async fn save(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (images, service): (Images, _) = (self.chosen(ctx).await?.images, &self.service);
+        let images: Images = self.chosen(ctx).await?.images;
+        let service: _ = &self.service;
         let ConfiguredProject { resource, application, .. } = self.configured(ctx).await?;
         // Another save would restart the containers, perhaps during their migration.
         let are_other_images = !self.renews() || images != self.application.images;
@@ -178,8 +182,8 @@ impl UpdateApplication {
 
     /// The status still has the answers of the former containers at first.
     async fn answer(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (start, before) =
-            (Start { ctx, service: &self.service }, ctx.recall::<Option<Time>>(BEFORE).await?.flatten());
+        let start = Start { ctx, service: &self.service };
+        let before = ctx.recall::<Option<Time>>(BEFORE).await?.flatten();
         let resource = self.configured(ctx).await?.resource;
         let has_restarted = |own: &ServiceStatus| match own.state {
             ServiceState::Started => started_at(own, &resource).is_some_and(|at| Some(at) != before),
@@ -224,7 +228,8 @@ impl UpdateApplication {
         let (Failure::Refused(_), Some(node), true) = (&failure, self.nodes.first(), has_changed) else {
             return Err(failure);
         };
-        let (name, project) = (self.service.bare(), format!("project={}", self.application.project));
+        let name = self.service.bare();
+        let project = format!("project={}", self.application.project);
         let words = ["ccs", "-h", node.as_str(), "--updateapp", name, "images=former"];
         let command = commands::line(words.into_iter().chain((self.application.project != name).then_some(&*project)));
         let advice = sentence!(

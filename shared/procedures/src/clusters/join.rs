@@ -283,7 +283,8 @@ async fn write_conf(ctx: &Context<'_>) -> Result<Text> {
 }
 
 async fn await_member(ctx: &Context<'_>) -> Result<Text> {
-    let (name, deadline) = (ctx.node()?, ctx.cluster.deadline(MEMBER_WAIT));
+    let name = ctx.node()?;
+    let deadline = ctx.cluster.deadline(MEMBER_WAIT);
     while !deadline.has_passed(ctx.cluster) {
         ctx.cluster.refresh();
         if ctx.until(LOOK_EVERY, &|view| view.is_member(name)).await?.is_some() {

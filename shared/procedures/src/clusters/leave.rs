@@ -232,7 +232,8 @@ impl Procedure for DestroyCluster {
 }
 
 async fn leave(ctx: &Context<'_>) -> Result<Text> {
-    let (node, deadline) = (ctx.node()?, ctx.cluster.deadline(LEAVE_WAIT));
+    let node = ctx.node()?;
+    let deadline = ctx.cluster.deadline(LEAVE_WAIT);
     ctx.call(calls::STOP_CLUSTER, &StopCluster { disable: true, all_nodes: false }).await?;
     while !deadline.has_passed(ctx.cluster) {
         let report = ctx.call(calls::NODE, &()).await?;

@@ -173,7 +173,8 @@ type WaitCondition<'a> = &'a (dyn Fn(&ClusterStatus, &NodeStatus) -> Option<Text
 
 impl NodeStep<'_> {
     async fn standby(&self) -> Result<Text> {
-        let (ctx, node) = (self.ctx, self.node);
+        let ctx = self.ctx;
+        let node = self.node;
         let before = match ctx.recall::<NodeBaseline>(self.note()).await? {
             // An earlier attempt has moved the services, and they may have to return.
             Some(before) if self.is_in_standby().await? => before,
@@ -199,8 +200,10 @@ impl NodeStep<'_> {
     }
 
     async fn update(&self) -> Result<Text> {
-        let (ctx, node) = (self.ctx, self.node);
-        let (id, deadline) = (ctx.task.id(), ctx.cluster.deadline(UPDATE_WAIT));
+        let ctx = self.ctx;
+        let node = self.node;
+        let id = ctx.task.id();
+        let deadline = ctx.cluster.deadline(UPDATE_WAIT);
         // After an interruption, a failed update is a result. After a retry, it is repeated.
         let mut is_started = ctx.step.state == StepState::Running;
         while !deadline.has_passed(ctx.cluster) {
@@ -228,7 +231,8 @@ impl NodeStep<'_> {
     }
 
     async fn reboot(&self) -> Result<Text> {
-        let (ctx, name) = (self.ctx, self.node);
+        let ctx = self.ctx;
+        let name = self.node;
         let old = self.request_reboot().await?;
         let deadline = ctx.cluster.deadline(BOOT_WAIT);
         while !deadline.has_passed(ctx.cluster) {
@@ -290,7 +294,8 @@ impl NodeStep<'_> {
     }
 
     async fn end_standby(&self) -> Result<Text> {
-        let (ctx, name) = (self.ctx, self.node);
+        let ctx = self.ctx;
+        let name = self.node;
         if self.before().await?.standby {
             return Ok("the node was in standby before and stays in standby".into());
         }
@@ -319,7 +324,8 @@ impl NodeStep<'_> {
 
     /// Waits until the services have returned after the standby.
     async fn await_rest(&self) -> Result<Text> {
-        let (ctx, name) = (self.ctx, self.node);
+        let ctx = self.ctx;
+        let name = self.node;
         let in_standby = |status: &ClusterStatus, own: &NodeStatus| {
             own.standby.then(|| sentence!("{name} is in standby", name).into()).or_else(|| self.served.lack_in(status))
         };
@@ -339,8 +345,11 @@ impl NodeStep<'_> {
 
     /// Waits until the cluster is healthy, no service moves and `wish` lacks nothing. The step shows what it waits for.
     async fn wait(&self, limit: Duration, wish: WaitCondition<'_>) -> Result<NodeStatus> {
-        let (ctx, name) = (self.ctx, self.node);
-        let (deadline, mut patience, mut shown) = (ctx.cluster.deadline(limit), OutageTimer::default(), None);
+        let ctx = self.ctx;
+        let name = self.node;
+        let deadline = ctx.cluster.deadline(limit);
+        let mut patience = OutageTimer::default();
+        let mut shown = None;
         loop {
             let view = ctx.cluster.view().await;
             let lack = match examine(&view, name, wish) {

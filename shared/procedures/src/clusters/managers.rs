@@ -60,7 +60,8 @@ impl Pairing {
 
 impl Pairings {
     pub async fn read(cluster: &dyn Cluster) -> Result<Self> {
-        let (nodes, mut all) = (cluster.nodes().await?, Self::default());
+        let nodes = cluster.nodes().await?;
+        let mut all = Self::default();
         let answers = join_all(nodes.iter().map(|node| cluster.call(node, calls::MANAGERS, &()))).await;
         for (node, answer) in nodes.into_iter().zip(answers) {
             let gap = |error: &Failure| sentence!("{node} is not included: {why}", node, why = error.text()).into();
@@ -118,8 +119,10 @@ fn readable_secrets(text: &str) -> Vec<Sentence> {
 
 /// Fails unless at least one node has saved the revocation.
 pub async fn revoke(cluster: &dyn Cluster, typed: &str) -> Result<RevocationResult> {
-    let ((fingerprint, name), nodes) = (Pairings::read(cluster).await?.find(typed)?, cluster.nodes().await?);
-    let (revocation, text) = (Revocation { fingerprint }, cluster.conf().await?);
+    let (fingerprint, name) = Pairings::read(cluster).await?.find(typed)?;
+    let nodes = cluster.nodes().await?;
+    let revocation = Revocation { fingerprint };
+    let text = cluster.conf().await?;
     let answers = join_all(nodes.iter().map(|node| cluster.call(node, calls::REVOKE, &revocation))).await;
     let (done, failed): (Vec<_>, Vec<_>) = nodes.iter().zip(answers).partition(|(_, answer)| answer.is_ok());
     let mut failed = failed.into_iter().filter_map(|(node, answer)| Some((node, answer.err()?)));

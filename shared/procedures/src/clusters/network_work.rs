@@ -82,7 +82,8 @@ impl NetworkWork {
     }
 
     async fn plan(cluster: &dyn Cluster, work: Option<ActiveNetworkWork>) -> Result<(Self, Sentence)> {
-        let (conf, view) = (check_edits(&cluster.conf().await?, &[edit(work)])?, cluster.view().await);
+        let conf = check_edits(&cluster.conf().await?, &[edit(work)])?;
+        let view = cluster.view().await;
         let nodes = Vec::from_iter(conf.nodes.iter().map(|node| node.name.clone()));
         let absent = nodes.iter().filter(|node| !view.is_member(node));
         refuse(
@@ -121,7 +122,8 @@ fn edit(work: Option<ActiveNetworkWork>) -> Edit {
 }
 
 async fn await_times(ctx: &Context<'_>) -> Result<Text> {
-    let (token, deadline) = (model(&ctx.cluster.conf().await?)?.totem.token_ms, ctx.cluster.deadline(RELOAD_LIMIT));
+    let token = model(&ctx.cluster.conf().await?)?.totem.token_ms;
+    let deadline = ctx.cluster.deadline(RELOAD_LIMIT);
     while ctx.call(calls::COROSYNC_TIMES, &()).await?.token_ms != token {
         if deadline.has_passed(ctx.cluster) {
             return Err(Failure::refused(sentence!(

@@ -93,7 +93,8 @@ impl Procedure for Witness {
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {
-        let (certificate, conf) = (Stage::on(Step::Certificate, &self.nodes), Stage::once(Step::Conf));
+        let certificate = Stage::on(Step::Certificate, &self.nodes);
+        let conf = Stage::once(Step::Conf);
         match self.host {
             Some(_) => vec![certificate, conf, Stage::on(Step::Vote, &self.nodes)],
             None => vec![conf, certificate],

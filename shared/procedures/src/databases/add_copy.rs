@@ -57,7 +57,8 @@ impl AddCopy {
         if review.has_errors() {
             return Ok((review, None));
         }
-        let (sets_aside, accepted) = (!review.other_data.is_empty(), digest(&review));
+        let sets_aside = !review.other_data.is_empty();
+        let accepted = digest(&review);
         let copy = Self { service: service.clone(), node: plan.node, query: plan.query, sets_aside, accepted };
         check_edits(&text, &copy.edits(&text)?)?;
         Ok((review, Some(copy)))
@@ -78,7 +79,8 @@ impl AddCopy {
         let text = ctx.cluster.conf().await?;
         let edits = self.edits(&text)?;
         if edits.is_empty() {
-            let (node, name) = (&self.node, self.service.bare());
+            let node = &self.node;
+            let name = self.service.bare();
             return Err(Failure::refused(sentence!("{node} already has a copy of {name}", node, name)));
         }
         check_edits(&text, &edits).map(drop)
@@ -89,7 +91,8 @@ impl Procedure for AddCopy {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        let (name, node) = (self.service.bare(), &self.node);
+        let name = self.service.bare();
+        let node = &self.node;
         sentence!("Adding a copy of {name} on {node} in {cluster}", name, node, cluster = called(cluster))
     }
 

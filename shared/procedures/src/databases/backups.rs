@@ -72,8 +72,10 @@ pub async fn inspect(cluster: &dyn Cluster, nodes: &[NodeName], query: &Reposito
 
 /// Shows the progress of work on a node until it is done. Returns its result, and the time of the node.
 pub(crate) async fn carry_out(ctx: &Context<'_>, node: &NodeName, work: &BackupWorkRequest) -> Result<(Text, Time)> {
-    let (cluster, mut shown) = (ctx.cluster, Text::default());
-    let (deadline, mut patience) = (cluster.deadline(WORK_WAIT), None);
+    let cluster = ctx.cluster;
+    let mut shown = Text::default();
+    let deadline = cluster.deadline(WORK_WAIT);
+    let mut patience = None;
     while !deadline.has_passed(cluster) {
         // ricci waits for the end of the work, so only a quick response needs a pause.
         let pause = cluster.deadline(LOOK_EVERY / 4);
@@ -84,7 +86,8 @@ pub(crate) async fn carry_out(ctx: &Context<'_>, node: &NodeName, work: &BackupW
                 if text != shown {
                     ctx.say(&text).await?;
                 }
-                (shown, patience) = (text, Some(cluster.deadline(SILENCE_WAIT)));
+                shown = text;
+                patience = Some(cluster.deadline(SILENCE_WAIT));
             }
             Err(error) if error.is_about_the_node() && patience.is_some_and(|it| !it.has_passed(cluster)) => {}
             Err(error) => return Err(error),
@@ -123,7 +126,8 @@ pub async fn find_rival(
 /// Stores the secret key and the passphrase that the user has entered.
 pub(crate) async fn store_key(ctx: &Context<'_>, setup: &Setup, nodes: &[NodeName]) -> Result<Text> {
     let lost = || Failure::refused(sentence!("the secret key was not saved with this task; start a new task"));
-    let (secrets, mut text) = (ctx.task.secret(ctx.step).unwrap_or_default(), Text::default());
+    let secrets = ctx.task.secret(ctx.step).unwrap_or_default();
+    let mut text = Text::default();
     for (line, (_, name)) in setup.new_secrets().into_iter().enumerate() {
         let value = || secrets.lines().nth(line).map(str::to_owned).ok_or_else(lost);
         text = store_secrets(ctx, std::slice::from_ref(name), nodes, &value).await?;
@@ -184,7 +188,8 @@ impl BackUp {
 
     /// A folder of the same name on each node would pass every other check.
     async fn reach(ctx: &Context<'_>, setup: &Setup) -> Result<Text> {
-        let (facts, repository) = (ctx.call(calls::INSPECT_REPOSITORY, &setup.query(None)).await?, setup.repository());
+        let facts = ctx.call(calls::INSPECT_REPOSITORY, &setup.query(None)).await?;
+        let repository = setup.repository();
         match (facts.failure, facts.catalog) {
             (Some(why), _) => Err(Failure::refused(why)),
             (None, None) => Err(Failure::refused(sentence!(
@@ -198,7 +203,8 @@ impl BackUp {
 
     /// Requests a backup from each primary, until one that began after the first request is complete.
     async fn back_up(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (cluster, mut shown) = (ctx.cluster, Text::default());
+        let cluster = ctx.cluster;
+        let mut shown = Text::default();
         // The primary begins the first backup by itself.
         let number = if self.setup.is_some() && !ctx.step.has_begun { ctx.task.started().0 } else { u64::MAX };
         let work = BackupWorkRequest {
@@ -207,8 +213,10 @@ impl BackUp {
             kind: WorkKind::BackUp,
             options: Default::default(),
         };
-        let (deadline, mut patience) = (cluster.deadline(WORK_WAIT), cluster.deadline(BEGIN_WAIT));
-        let (mut asked, mut since) = (None, None);
+        let deadline = cluster.deadline(WORK_WAIT);
+        let mut patience = cluster.deadline(BEGIN_WAIT);
+        let mut asked = None;
+        let mut since = None;
         while !deadline.has_passed(cluster) && !patience.has_passed(cluster) {
             let view = cluster.view().await;
             let database = database(&view, &self.service).filter(|database| database.primary.is_some());
@@ -242,7 +250,8 @@ impl BackUp {
 fn result(backup: &BackupStatus, since: Time) -> Option<Result<Text>> {
     // pgBackRest records whole seconds.
     if let Some(last) = backup.last.as_ref().filter(|last| last.started.0 / 1000 >= since.0 / 1000) {
-        let (size, periods) = (bytes_text(last.size_bytes), state_text::periods(&backup.periods));
+        let size = bytes_text(last.size_bytes);
+        let periods = state_text::periods(&backup.periods);
         let saved = sentence!("{size} saved; these times can be restored: {periods}", size, periods).into();
         let warning = sentence!("warning: the database has damaged pages; see clustat --problems").into();
         return Some(Ok(if last.has_page_errors { Text::clauses([saved, warning]) } else { saved }));
@@ -254,7 +263,8 @@ impl Procedure for BackUp {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        let (name, cluster) = (self.service.bare(), called(cluster));
+        let name = self.service.bare();
+        let cluster = called(cluster);
         match self.setup {
             Some(_) => titles::backup_setup(name, &cluster),
             None => sentence!("Backing up {name} in {cluster}", name, cluster),

@@ -100,12 +100,15 @@ impl Restore {
         clock: Clock,
         is_test: bool,
     ) -> Result<(RestoreReview, Option<Self>)> {
-        let (text, view) = (cluster.conf().await?, cluster.view().await);
+        let text = cluster.conf().await?;
+        let view = cluster.view().await;
         let conf = model(&text)?;
         let (own, configured) = backups::find(&conf, service)?;
-        let (target_us, chosen) = (entries.target_us(clock, is_test)?, entries.node(&conf, own)?);
+        let target_us = entries.target_us(clock, is_test)?;
+        let chosen = entries.node(&conf, own)?;
         let setup = entries.backup.parse(configured, cluster.unique())?;
-        let (stay_s, is_clone) = (entries.stay_s(is_test)?, entries.clone && !is_test);
+        let stay_s = entries.stay_s(is_test)?;
+        let is_clone = entries.clone && !is_test;
         if !is_test {
             refuse_frozen(&view, service)?;
         }
@@ -231,7 +234,8 @@ impl Restore {
     }
 
     async fn stop(&self, ctx: &Context<'_>) -> Result<()> {
-        let (view, name) = (ctx.cluster.view().await, self.service.bare());
+        let view = ctx.cluster.view().await;
+        let name = self.service.bare();
         refuse_frozen(&view, &self.service)?;
         let is_disabled = |own: &ServiceStatus| own.state == ServiceState::Disabled && own.request.is_none();
         if !view.require_live()?.service(&self.service).is_some_and(is_disabled) {
@@ -296,9 +300,13 @@ impl Restore {
         let (term, replaced): (u64, Time) = ctx.recall(REPLACED).await?.unwrap_or_default();
         let is_at_once =
             !ctx.step.has_begun && Duration::from_millis(ctx.cluster.now().since_ms(replaced)) < REQUEST_EVERY;
-        let (cluster, service, text) = (ctx.cluster, &self.service, ctx.cluster.conf().await?);
-        let (version, deadline) = (model(&text)?.version, cluster.deadline(limit));
-        let (mut pause, mut patience) = (cluster.deadline(Duration::ZERO), cluster.deadline(FAILURE_WAIT));
+        let cluster = ctx.cluster;
+        let service = &self.service;
+        let text = ctx.cluster.conf().await?;
+        let version = model(&text)?.version;
+        let deadline = cluster.deadline(limit);
+        let mut pause = cluster.deadline(Duration::ZERO);
+        let mut patience = cluster.deadline(FAILURE_WAIT);
         // Of the last request.
         let mut is_enable = false;
         let mut state = Text::from("waiting for status from the cluster");
@@ -351,7 +359,8 @@ impl Procedure for Restore {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        let (name, cluster) = (self.service.bare(), called(cluster));
+        let name = self.service.bare();
+        let cluster = called(cluster);
         match self.is_test {
             true => sentence!("Testing a restore of {name} in {cluster}", name, cluster),
             false => sentence!("Restoring {name} in {cluster}", name, cluster),

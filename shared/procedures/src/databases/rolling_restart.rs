@@ -43,7 +43,9 @@ pub struct RollingRestart {
 impl RollingRestart {
     /// Copies whose server does not run are left out.
     pub async fn plan(cluster: &dyn Cluster, service: &ServiceName) -> Result<Self> {
-        let (conf, view, name) = (model(&cluster.conf().await?)?, cluster.view().await, service.bare());
+        let conf = model(&cluster.conf().await?)?;
+        let view = cluster.view().await;
+        let name = service.bare();
         let (_, database, _) = edits::find(&conf, service)?;
         let own = view.live().and_then(|status| status.service(service));
         let status = own.filter(|own| own.state == ServiceState::Started && !own.frozen);
@@ -52,7 +54,8 @@ impl RollingRestart {
         let mut copies: Vec<_> = status.copies.iter().collect();
         copies.retain(|copy| !matches!(copy.role, CopyRole::Stopped | CopyRole::Offline | CopyRole::NeedsDiscard));
         if let Some(copy) = copies.iter().find(|copy| !matches!(copy.role, CopyRole::Primary | CopyRole::Streaming)) {
-            let (node, role) = (&copy.node, state_text::role(copy.role));
+            let node = &copy.node;
+            let role = state_text::role(copy.role);
             return Err(Failure::refused(sentence!("the copy on {node} is not up to date ({role})", node, role)));
         }
         copies.sort_by_key(|copy| copy.role == CopyRole::Primary);
@@ -73,7 +76,8 @@ impl RollingRestart {
 
     /// Returns when the server on the step's node has restarted and is in service again.
     async fn follow(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (node, turn) = (ctx.node()?, ctx.cluster.deadline(TURN_WAIT));
+        let node = ctx.node()?;
+        let turn = ctx.cluster.deadline(TURN_WAIT);
         let mut follower = CopyWait::new(node.clone(), ctx.cluster.now());
         loop {
             let view = ctx.cluster.view().await;

@@ -174,7 +174,8 @@ impl Run<'_> {
 
     /// What has happened so far, as soon as it fulfills the wish.
     async fn course(&self, limit: Duration, wish: fn(&RecoveryProgress) -> bool) -> Result<Option<RecoveryProgress>> {
-        let (cluster, deadline) = (self.ctx.cluster, self.ctx.cluster.deadline(limit));
+        let cluster = self.ctx.cluster;
+        let deadline = self.ctx.cluster.deadline(limit);
         loop {
             // A request that no member has accepted causes no failure.
             if let RequestState::Refused(text) = self.ctx.task.request("fence").await? {
@@ -202,7 +203,8 @@ impl Run<'_> {
         };
         let course =
             course.ok_or_else(|| Failure::refused("the cluster did not report its status; see the overview"))?;
-        let (name, minutes) = (self.record.report.target.name(), RECOVERY_WAIT.as_secs() / 60);
+        let name = self.record.report.target.name();
+        let minutes = RECOVERY_WAIT.as_secs() / 60;
         if course.detected_ms.is_none() {
             return Err(Failure::refused(match self.record.report.target {
                 DrillTarget::Node(_) => sentence!("{name} was not fenced within {minutes} minutes", name, minutes),
@@ -272,7 +274,9 @@ impl Run<'_> {
 
     /// The node may still be rewinding its copy. After the limit, the cluster's answer to the move counts.
     async fn await_data(&self, name: &ServiceName, home: &NodeName) -> Result<()> {
-        let (ctx, deadline, mut shown) = (self.ctx, self.ctx.cluster.deadline(RECOVERY_WAIT), Text::default());
+        let ctx = self.ctx;
+        let deadline = self.ctx.cluster.deadline(RECOVERY_WAIT);
+        let mut shown = Text::default();
         while !deadline.has_passed(ctx.cluster) {
             let view = ctx.cluster.view().await;
             if let Some(status) = current(&view) {
@@ -295,7 +299,8 @@ impl Run<'_> {
         }
         self.await_data(name, home).await?;
         self.ctx.say(sentence!("moving {name} back to {node}", name = name.bare(), node = home)).await?;
-        let (service, to) = (name.clone(), home.clone());
+        let service = name.clone();
+        let to = home.clone();
         let command = if status.service(name).is_some_and(|one| one.state != ServiceState::Started) {
             Command::Enable { service, on: Some(to), by_domain: false }
         } else if self.can_migrate(name, home).await {
@@ -303,7 +308,8 @@ impl Run<'_> {
         } else {
             Command::Relocate { service, to: Some(to) }
         };
-        let (ctx, deadline) = (self.ctx, self.ctx.cluster.deadline(RECOVERY_WAIT));
+        let ctx = self.ctx;
+        let deadline = self.ctx.cluster.deadline(RECOVERY_WAIT);
         ctx.task.send(word, command).await?;
         while !deadline.has_passed(ctx.cluster) {
             let view = ctx.cluster.view().await;
@@ -339,7 +345,8 @@ fn has_data(service: &ServiceStatus, node: &NodeName) -> bool {
 fn awaited_copy(service: &ServiceStatus, node: &NodeName) -> Text {
     let copies = service.database.iter().flat_map(|database| &database.copies).filter(|copy| copy.node == *node);
     let folders = service.folders.iter().map(|folder| Text::from(folders::state_text::protection(folder)));
-    let (name, state) = (service.name.bare(), Text::clauses(copies.map(databases::state_text::state).chain(folders)));
+    let name = service.name.bare();
+    let state = Text::clauses(copies.map(databases::state_text::state).chain(folders));
     sentence!("{name} returns to {node} when its copy there is ready: {state}", name, node, state).into()
 }
 

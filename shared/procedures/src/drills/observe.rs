@@ -31,7 +31,8 @@ pub(super) fn course(drill: &DrillRecord, status: &ClusterStatus, events: &[Even
     };
     let detected = events.iter().find(|event| event.kind == kind && event.subject == subject);
     let mut is_recovered = detected.is_some();
-    let (mut services, mut is_measuring) = (Vec::new(), false);
+    let mut services = Vec::new();
+    let mut is_measuring = false;
     for (name, before) in &drill.report.placement {
         let Some(service) = status.service(name) else { continue };
         let predicted = drill.report.services.iter().find(|line| line.name == *name);
@@ -101,7 +102,8 @@ fn clients(checks: &[ClientCheckStatus], caused_at: i64, started_at: i64) -> Dri
     }
     let gaps = checks.iter().filter_map(|check| {
         let gap = check.gap?;
-        let (failed, ended) = (gap.first_failure.0.cast_signed().max(caused_at), gap.first_answer?.0.cast_signed());
+        let failed = gap.first_failure.0.cast_signed().max(caused_at);
+        let ended = gap.first_answer?.0.cast_signed();
         let answered = gap.last_answer.map_or(caused_at, |at| at.0.cast_signed().max(caused_at));
         (ended > caused_at && failed <= started_at + GAP_SLACK_MS).then_some((ended - answered, ended - failed))
     });

@@ -37,7 +37,8 @@ fn is_ready(view: &View, node: &NodeName) -> bool {
 
 /// Starts the service on the node of the step, where it must also keep running.
 async fn visit(start: Start<'_>) -> Result<Text> {
-    let (answer, node) = (start.run().await?, start.ctx.node()?);
+    let answer = start.run().await?;
+    let node = start.ctx.node()?;
     let restarts = start.until(Duration::ZERO, &|_| true).await?.map_or(u32::MAX, |own| own.restarts);
     let has_failed =
         |own: &ServiceStatus| !own.is_served() || own.restarts > restarts || own.owner.as_ref() != Some(node);
@@ -51,7 +52,8 @@ async fn visit(start: Start<'_>) -> Result<Text> {
 impl Rehearsal {
     /// Also returns the nodes that are left out because they are offline or in standby.
     pub async fn plan(cluster: &dyn Cluster, name: &ServiceName) -> Result<(Self, Vec<NodeName>)> {
-        let (conf, view) = (model(&cluster.conf().await?)?, cluster.view().await);
+        let conf = model(&cluster.conf().await?)?;
+        let view = cluster.view().await;
         let service =
             conf.service(name).ok_or_else(|| Failure::NoSuch { what: "service", name: name.bare().to_owned() })?;
         let own = view.live().and_then(|status| status.service(name));
@@ -117,8 +119,10 @@ impl Procedure for Rehearsal {
     }
 
     async fn perform(&self, _: Step, ctx: &Context<'_>) -> Result<Text> {
-        let (service, name) = (&self.service, self.service.bare());
-        let (start, here) = (Start { ctx, service }, ctx.node()?);
+        let service = &self.service;
+        let name = self.service.bare();
+        let start = Start { ctx, service };
+        let here = ctx.node()?;
         let Some(node) = self.nodes.last().filter(|home| *home != here) else { return start.run().await };
         let cause = match visit(start).await {
             Err(failure @ Failure::Refused(_)) => failure.text(),

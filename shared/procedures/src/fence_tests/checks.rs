@@ -92,8 +92,10 @@ pub(super) async fn target(cluster: &dyn Cluster, name: &NodeName) -> Result<Nod
 
 /// Runs all checks of the other nodes from the node of the step.
 pub(super) async fn run(ctx: &Context<'_>, names: &[NodeName]) -> Result<Text> {
-    let (tester, mut failures) = (ctx.node()?, Vec::new());
-    let (mut passed, mut doubtful) = (0, 0);
+    let tester = ctx.node()?;
+    let mut failures = Vec::new();
+    let mut passed = 0;
+    let mut doubtful = 0;
     let mut delays: Vec<Text> = Vec::new();
     for name in names.iter().filter(|name| *name != tester) {
         let target = target(ctx.cluster, name).await?;
@@ -136,7 +138,8 @@ fn failure(result: &Check) -> Text {
     };
     let code = result.code.map_or_else(|| sentence!("no exit code"), |code| sentence!("exit {code}", code));
     let said = telling_line(&result.output);
-    let (method, device) = (&result.method, &result.device);
+    let method = &result.method;
+    let device = &result.device;
     let failed = if said.is_empty() {
         sentence!("{method}, {device}: {what} ({code})", method, device, what, code)
     } else {

@@ -57,7 +57,9 @@ pub struct FenceTest {
 impl FenceTest {
     /// `reachable`: the nodes that can run checks.
     pub async fn plan(cluster: &dyn Cluster, nodes: &[NodeName], reachable: &[NodeName], depth: Depth) -> Result<Self> {
-        let (conf, view, power) = (model(&cluster.conf().await?)?, cluster.view().await, depth != Depth::Checks);
+        let conf = model(&cluster.conf().await?)?;
+        let view = cluster.view().await;
+        let power = depth != Depth::Checks;
         // Any member may have to fence a node. A power cycle begins only when all nodes are members, and if the members
         // are unknown, all nodes are tested.
         let may_fence = |other: &&NodeName| {
@@ -89,7 +91,8 @@ impl Procedure for FenceTest {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        let (name, cluster) = (Text::list(self.nodes.iter().map(|node| Text::from(node.as_str()))), called(cluster));
+        let name = Text::list(self.nodes.iter().map(|node| Text::from(node.as_str())));
+        let cluster = called(cluster);
         if self.power {
             sentence!("Testing the fencing of {name} in {cluster}", name, cluster)
         } else {

@@ -88,7 +88,8 @@ pub(super) async fn wait_for_rest(ctx: &Context<'_>) -> Result<()> {
 /// Moves the node's services away and keeps them off until the test ends.
 pub(super) async fn drain(ctx: &Context<'_>) -> Result<Text> {
     let name = ctx.node()?;
-    let (target, view) = (target(ctx.cluster, name).await?, ctx.cluster.view().await);
+    let target = target(ctx.cluster, name).await?;
+    let view = ctx.cluster.view().await;
     require_members(&view, name)?;
     let unknown = || Failure::refused(sentence!("the boot ID of {name} is unknown; cannot verify a reboot", name));
     let own = view.node(name).ok_or_else(unknown)?;
@@ -146,7 +147,8 @@ pub(super) async fn begin_again(ctx: &Context<'_>, own: &NodeStatus) -> Result<(
 
 /// Has the cluster fence the node with its configured methods. `word` names the request.
 pub(super) async fn fence(ctx: &Context<'_>, word: &str) -> Result<Text> {
-    let (name, mut card) = (ctx.node()?, card(ctx).await?);
+    let name = ctx.node()?;
+    let mut card = card(ctx).await?;
     if card.fenced_at.is_some() {
         return Ok(answer(&card));
     }
@@ -236,8 +238,10 @@ pub(super) fn not_back(name: &NodeName) -> Failure {
 
 /// Waits for the node to return and determines the verdict.
 pub(super) async fn come_back(ctx: &Context<'_>) -> Result<Text> {
-    let (name, mut card) = (ctx.node()?, card(ctx).await?);
-    let (fenced_at, deadline) = (card.fenced_at.unwrap_or(card.asked_at), ctx.cluster.deadline(RETURN_WAIT));
+    let name = ctx.node()?;
+    let mut card = card(ctx).await?;
+    let fenced_at = card.fenced_at.unwrap_or(card.asked_at);
+    let deadline = ctx.cluster.deadline(RETURN_WAIT);
     let (boot, joins, verdict) = loop {
         if let Some((boot, joins)) = boot_seen(ctx, name).await
             && let Some(verdict) = boot_verdict(&card.boot_before, &boot, ctx.cluster.now_ms() - fenced_at)
@@ -250,7 +254,8 @@ pub(super) async fn come_back(ctx: &Context<'_>) -> Result<Text> {
         ctx.wait(LOOK_EVERY, None).await?;
     };
     let back_at = *card.back_at.get_or_insert(ctx.cluster.now_ms());
-    (card.verdict, card.boot_after) = (verdict, Some(boot));
+    card.verdict = verdict;
+    card.boot_after = Some(boot);
     ctx.keep(NoteKey::PowerCycle(name), &card).await?;
     end_standby(ctx, name).await?;
     if verdict != ProofVerdict::Proven {

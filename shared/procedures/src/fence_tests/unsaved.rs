@@ -18,13 +18,15 @@ pub const STATUS_OFF: i32 = 2;
 
 /// Runs `status` on the node `from`.
 pub async fn query_power(cluster: &dyn Cluster, from: &NodeName, device: &FenceInstance) -> Result<FenceTestResponse> {
-    let (agent, arguments) = (device.agent.clone(), device.query_arguments());
+    let agent = device.agent.clone();
+    let arguments = device.query_arguments();
     cluster.call(from, calls::TEST_FENCE, &FenceTest { agent, arguments, action: FenceTestAction::Status }).await
 }
 
 /// What is wrong with the answer about a running node.
 pub fn power_problem(instance: &FenceInstance, node: &NodeName, tested: &FenceTestResponse) -> Option<Text> {
-    let (device, said) = (&instance.device, telling_line(&tested.output));
+    let device = &instance.device;
+    let said = telling_line(&tested.output);
     let may_be_login = LoginFailure::of(&instance.agent, said) == Some(LoginFailure::RejectedOrSilent);
     Some(match instance.argument("username").zip(instance.argument("ip")) {
         _ if tested.succeeded => return None,

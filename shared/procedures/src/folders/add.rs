@@ -69,7 +69,8 @@ impl AddFolder {
         let text = cluster.conf().await?;
         let conf = model(&text)?;
         let wanted = entries.parse(&conf)?;
-        let (service, name) = (&wanted.service, wanted.service.bare());
+        let service = &wanted.service;
+        let name = wanted.service.bare();
         let own = conf.service(service).ok_or_else(|| {
             Failure::field("service", sentence!("there is no service {name}; add it first, or name another one", name))
         })?;
@@ -134,8 +135,8 @@ impl AddFolder {
 
     /// Without a folder, a service writes to whichever node it runs on.
     async fn require_no_newer_files(&self, ctx: &Context<'_>) -> Result<()> {
-        let (ExistingFolder { name, mountpoint, kept, .. }, last) =
-            (self.folder(), last_node(ctx.cluster, &self.service).await);
+        let ExistingFolder { name, mountpoint, kept, .. } = self.folder();
+        let last = last_node(ctx.cluster, &self.service).await;
         let is_expected = kept.is_none() && (last == ctx.step.node || last == self.last_node);
         let Some(node) = last.filter(|_| !is_expected) else { return Ok(()) };
         let query = FolderQuery { name, mountpoint: Some(mountpoint.clone()) };
@@ -151,7 +152,8 @@ impl AddFolder {
     }
 
     async fn move_files(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (service, ExistingFolder { name, kept, .. }) = (&self.service, &self.folder());
+        let service = &self.service;
+        let ExistingFolder { name, kept, .. } = &self.folder();
         if self.is_saved(&ctx.cluster.conf().await?)? {
             return Ok(saved(None));
         }
@@ -200,7 +202,8 @@ impl Procedure for AddFolder {
 
     /// The source has the newest files, and the folder is unused or has the reviewed data.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
-        let (text, folder) = (ctx.cluster.conf().await?, self.folder());
+        let text = ctx.cluster.conf().await?;
+        let folder = self.folder();
         match (step, self.is_saved(&text)?) {
             (Step::Move, false) => {
                 check_edits(&text, &self.edits(&text)?)?;

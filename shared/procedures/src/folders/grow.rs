@@ -36,7 +36,8 @@ async fn check(cluster: &dyn Cluster, name: &str, size_mb: u64) -> Result<(Revie
 impl GrowFolder {
     /// There are no steps if the review has errors.
     pub async fn plan(cluster: &dyn Cluster, name: &str, size: &str) -> Result<(Review, Option<Self>)> {
-        let (name, size_mb) = (folders::resource_name(name), folders::parse_size(size)?);
+        let name = folders::resource_name(name);
+        let size_mb = folders::parse_size(size)?;
         let (review, nodes) = check(cluster, &name, size_mb).await?;
         let plan = (!review.has_errors()).then_some(Self { name, size_mb, nodes });
         Ok((review, plan))

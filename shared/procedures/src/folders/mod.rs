@@ -49,7 +49,8 @@ pub(crate) async fn create(ctx: &Context<'_>, layout: &Layout) -> Result<Text> {
         // In a retry, the disk may have other data than the administrator has given up.
         *erase &= ctx.is_reviewed;
     }
-    let (definition, mountpoint) = (Box::new(layout.definition.clone()), layout.mountpoint.clone());
+    let definition = Box::new(layout.definition.clone());
+    let mountpoint = layout.mountpoint.clone();
     run(ctx, FolderStep::Create { definition, mountpoint, space, size_mb: layout.size_mb }).await
 }
 
@@ -73,7 +74,8 @@ fn was_enabled<'a>(ctx: &'a Context<'_>) -> NoteKey<'a> {
 
 /// Disables a service, so that its files are at rest.
 pub(crate) async fn pause(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
-    let (start, name) = (Start { ctx, service }, service.bare());
+    let start = Start { ctx, service };
+    let name = service.bare();
     let own = start.until(REPORT_WAIT, &|_| true).await?;
     let own =
         own.ok_or_else(|| Failure::refused(sentence!("the cluster is not running, or has no service {name}", name)))?;

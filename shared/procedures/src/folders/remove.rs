@@ -56,8 +56,10 @@ impl RemoveFolder {
     }
 
     async fn check(cluster: &dyn Cluster, name: &str, discards: bool) -> Result<(Review, Option<Self>)> {
-        let (name, text) = (folders::resource_name(name), cluster.conf().await?);
-        let (conf, query) = (model(&text)?, FolderQuery { name: name.clone(), mountpoint: None });
+        let name = folders::resource_name(name);
+        let text = cluster.conf().await?;
+        let conf = model(&text)?;
+        let query = FolderQuery { name: name.clone(), mountpoint: None };
         let survey = super::survey(cluster, &cluster.nodes().await?, &query).await?;
         let (review, nodes) = folders::review_removal(&name, &conf, &survey, discards);
         let Some(keeper) = nodes.first().filter(|_| !review.has_errors()) else { return Ok((review, None)) };
@@ -70,7 +72,8 @@ impl RemoveFolder {
                 return Err(Failure::refused(text));
             }
         }
-        let (id, accepted) = (survey.data(keeper).map(|data| data.contents.id.clone()), digest(&review));
+        let id = survey.data(keeper).map(|data| data.contents.id.clone());
+        let accepted = digest(&review);
         Ok((review, Some(Self { name, service, nodes, id, discards, accepted })))
     }
 

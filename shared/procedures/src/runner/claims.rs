@@ -167,7 +167,8 @@ impl<'a> Holder<'a> {
         self.lease = Some(lease.clone());
         let deadline = self.cluster.deadline(limit);
         let mut patience = self.cluster.deadline(OBSTACLE_WAIT);
-        let (mut shown, mut was_in_line) = (Text::default(), false);
+        let mut shown = Text::default();
+        let mut was_in_line = false;
         loop {
             let LeaseResponses { ahead, responding } = self.take(&lease, was_in_line).await?;
             let reason = if let Some(Lease { title, origin, .. }) = ahead.first() {

@@ -198,7 +198,8 @@ impl dyn Cluster + '_ {
 
     /// Predicts the result of an assumption, on the first member that responds.
     pub(crate) async fn predict(&self, assumption: &Assumption) -> Result<Prediction> {
-        let (view, mut nodes) = (self.view().await, self.nodes().await?);
+        let view = self.view().await;
+        let mut nodes = self.nodes().await?;
         nodes.sort_by_key(|name| (!view.node(name).is_some_and(|node| node.local), !view.is_member(name)));
         let mut last = Failure::unreachable("no cluster member responded; try again");
         for node in &nodes {

@@ -150,8 +150,11 @@ impl<'a> Run<'a> {
 
     /// Returns `None` when the stage may run.
     async fn prepare(&mut self, steps: &[StepRecord], first: &StepRecord) -> Result<Option<RunOutcome>> {
-        let (procedure, cluster, task) = (self.procedure, self.cluster, self.task);
-        let (ctx, terms) = (self.context(first), procedure.terms(first)?);
+        let procedure = self.procedure;
+        let cluster = self.cluster;
+        let task = self.task;
+        let ctx = self.context(first);
+        let terms = procedure.terms(first)?;
         if terms.pause == Pause::Confirm && !task.is_confirmed(first).await? {
             return Ok(Some(RunOutcome::Unconfirmed));
         }
@@ -160,7 +163,8 @@ impl<'a> Run<'a> {
             return Ok(Some(end));
         }
         let name = cluster.view().await.live().map(|status| status.cluster.clone());
-        let (holder, title) = (task.id().to_owned(), procedure.title(name.as_deref()));
+        let holder = task.id().to_owned();
+        let title = procedure.title(name.as_deref());
         let own =
             Lease { holder, title, origin: task.origin(), since: task.started(), ..lease(terms.claim.clone(), steps) };
         self.holder.grant(&ctx, &terms, own, procedure.line_limit()).await?;

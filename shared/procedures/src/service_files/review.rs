@@ -121,7 +121,8 @@ impl SyncFiles {
         choice: &FileChoice,
         running: Option<&NodeName>,
     ) -> Result<(Review, Option<Self>)> {
-        let (view, name) = (cluster.view().await, service.bare());
+        let view = cluster.view().await;
+        let name = service.bare();
         let absent = || Failure::refused(sentence!("the cluster is not running, or has no service {name}", name));
         let (own, status) = conf.service(service).zip(view.live()).ok_or_else(absent)?;
         if !status.supports(Feature::ServiceFiles) {
@@ -131,7 +132,8 @@ impl SyncFiles {
         let (mut nodes, off): (Vec<_>, Vec<_>) =
             nodes_of(conf, std::slice::from_ref(service)).into_iter().partition(|node| view.is_member(node));
         nodes.sort_by_key(|node| Some(node) != owner.or(running));
-        let (version, chosen) = (choice.version(cluster, conf, service).await?, choice.from.trim());
+        let version = choice.version(cluster, conf, service).await?;
+        let chosen = choice.from.trim();
         let sources: Vec<&NodeName> =
             nodes.iter().filter(|node| version.as_ref().is_none_or(|it| it.kept_on.contains(node))).collect();
         let Some(&from) = sources.iter().find(|node| chosen.is_empty() || node.as_str().eq_ignore_ascii_case(chosen))
@@ -182,7 +184,8 @@ impl SyncFiles {
     }
 
     fn query(&self, with: Option<&NodeName>, is_repeated: bool) -> CompareFiles {
-        let (service, files) = (self.service.clone(), self.files.clone());
+        let service = self.service.clone();
+        let files = self.files.clone();
         CompareFiles { service, files, with: with.cloned(), version: None, review: self.review, is_repeated }
     }
 
@@ -239,7 +242,8 @@ impl SyncFiles {
             replaced.extend(of_node.extract_if(.., |path| self.also.iter().any(|also| is_within(path, also))));
             replaced.sort_by_key(|path| different.binary_search(path).is_err());
             if !is_chosen && !different.is_empty() {
-                let (name, files) = (self.service.bare(), file_list(&different));
+                let name = self.service.bare();
+                let files = file_list(&different);
                 let text = sentence!(
                     "{node} has other settings for {name} than {owner}: {files}",
                     node,

@@ -59,7 +59,8 @@ pub(super) fn number(version: &FileVersion) -> Option<u32> {
 }
 
 pub async fn versions(cluster: &dyn Cluster, conf: &Conf, service: &ServiceName) -> FileVersions {
-    let (view, nodes) = (&cluster.view().await, nodes_of(conf, std::slice::from_ref(service)));
+    let view = &cluster.view().await;
+    let nodes = nodes_of(conf, std::slice::from_ref(service));
     let asked = nodes.iter().map(|node| async move {
         match view.is_member(node) {
             true => cluster.call(node, calls::FILE_HISTORY.of(service.as_str()), &()).await,

@@ -198,7 +198,8 @@ impl OutageTimer {
         }
         let is_on_its_way = served.services(view).any(|(other, _)| is_moving(other) && other.restarts == 0);
         for (service, before) in served.services(view) {
-            let (lack, end) = (before.lack(service), self.ends.get(&service.name));
+            let lack = before.lack(service);
+            let end = self.ends.get(&service.name);
             if let Some(failure) = &service.failure {
                 let text =
                     sentence!("{name} did not start: {cause}", name = service.name.bare(), cause = failure.with_node());
@@ -231,7 +232,8 @@ pub(crate) struct Handover<'a> {
 
 /// `Handover::drain` for a step that has no other note.
 pub(crate) async fn drain(ctx: &Context<'_>, step: &'static str) -> Result<()> {
-    let (node, view) = (ctx.node()?, ctx.cluster.view().await);
+    let node = ctx.node()?;
+    let view = ctx.cluster.view().await;
     let note = NoteKey::OfStep(step, Some(node));
     let mut served: ServedServices = ctx.recall(note).await?.unwrap_or_default();
     if view.node(node).is_none_or(|own| !own.standby) {
@@ -245,8 +247,11 @@ pub(crate) async fn drain(ctx: &Context<'_>, step: &'static str) -> Result<()> {
 impl Handover<'_> {
     /// After the request for standby: returns when the node owns no service, and clients are served as before.
     pub(crate) async fn drain(&self) -> Result<()> {
-        let (ctx, node) = (self.ctx, self.ctx.node()?);
-        let (deadline, mut patience, mut shown) = (ctx.cluster.deadline(MOVE_WAIT), OutageTimer::default(), None);
+        let ctx = self.ctx;
+        let node = self.ctx.node()?;
+        let deadline = ctx.cluster.deadline(MOVE_WAIT);
+        let mut patience = OutageTimer::default();
+        let mut shown = None;
         loop {
             let view = ctx.cluster.view().await;
             let outage = patience.outage(ctx, self.served, &view).await?;
@@ -267,7 +272,9 @@ impl Handover<'_> {
 
     /// Takes back a move with the request `back`. Always fails, with the cause and with what it has left.
     pub(crate) async fn reverse(&self, cause: Text, back: Command) -> Result<()> {
-        let (ctx, node, view) = (self.ctx, self.ctx.node()?, self.ctx.cluster.view().await);
+        let ctx = self.ctx;
+        let node = self.ctx.node()?;
+        let view = self.ctx.cluster.view().await;
         if self.served.moved(&view).next().is_none() {
             return Err(Failure::refused(cause));
         }
@@ -310,8 +317,10 @@ impl Handover<'_> {
     /// Returns what is still not served. Most services return by themselves. Those that prefer their new node get one
     /// request, as soon as the engine would accept it.
     async fn await_return(&self) -> Result<Option<Text>> {
-        let (ctx, deadline) = (self.ctx, self.ctx.cluster.deadline(MOVE_WAIT));
-        let (mut requested, mut patience) = (BTreeSet::new(), OutageTimer::default());
+        let ctx = self.ctx;
+        let deadline = self.ctx.cluster.deadline(MOVE_WAIT);
+        let mut requested = BTreeSet::new();
+        let mut patience = OutageTimer::default();
         loop {
             ctx.wait(STEADY, None).await?;
             let view = ctx.cluster.view().await;

@@ -77,7 +77,8 @@ pub(crate) async fn store_secrets(
 /// Gives the step's node each of the secrets that another node has.
 pub(crate) async fn copy_secrets(ctx: &Context<'_>, names: &[&str]) -> Result<()> {
     let own = ctx.node()?;
-    let (view, mut others) = (ctx.cluster.view().await, ctx.cluster.nodes().await?);
+    let view = ctx.cluster.view().await;
+    let mut others = ctx.cluster.nodes().await?;
     others.retain(|node| node != own);
     others.sort_by_key(|node| !view.is_member(node));
     for name in names {
@@ -144,7 +145,8 @@ impl Start<'_> {
         }
         let own = self.until(START_WAIT, &is_settled).await?.ok_or_else(|| self.too_slow())?;
         if !self.is_there(&own) {
-            let (service, node) = (self.service.clone(), self.ctx.step.node.clone());
+            let service = self.service.clone();
+            let node = self.ctx.step.node.clone();
             let command = match own.state {
                 ServiceState::Started => Command::Relocate { service, to: node },
                 _ => Command::Enable { service, by_domain: node.is_none(), on: node },
@@ -158,14 +160,16 @@ impl Start<'_> {
     }
 
     fn too_slow(&self) -> Failure {
-        let (name, seconds) = (self.service.bare(), START_WAIT.as_secs());
+        let name = self.service.bare();
+        let seconds = START_WAIT.as_secs();
         Failure::refused(sentence!("{name} did not start within {seconds} s", name, seconds))
     }
 
     /// Sends a request and waits for its result. Returns how long the status may take to show it, and its text.
     async fn request(&self, command: Command) -> Result<(Duration, Text)> {
         let Context { cluster, task, .. } = *self.ctx;
-        let (word, deadline) = (self.ctx.new_word(&command), cluster.deadline(START_WAIT));
+        let word = self.ctx.new_word(&command);
+        let deadline = cluster.deadline(START_WAIT);
         task.send(&word, command).await?;
         while !deadline.has_passed(cluster) {
             let seen = cluster.view().await.revision;

@@ -52,7 +52,8 @@ async fn release(nodes: Nodes<'_>) -> Result<Text> {
 }
 
 async fn end_maintenance(nodes: Nodes<'_>) -> Result<Text> {
-    let (cluster, first) = (nodes.cluster, nodes.first()?);
+    let cluster = nodes.cluster;
+    let first = nodes.first()?;
     // An earlier attempt may have deleted some records.
     if let Some(text) = nodes.record(first).await? {
         nodes.on(first, TakeOverStep::Reprobe).await?;
@@ -60,7 +61,8 @@ async fn end_maintenance(nodes: Nodes<'_>) -> Result<Text> {
         let pacemaker = cluster.call(first, calls::PACEMAKER_FORECAST, &()).await?;
         // An administrator who has ended maintenance mode has accepted the moves.
         if pacemaker.now.is_in_maintenance {
-            let (conf, facts) = (accept(&text)?, nodes.inspect(&text).await?);
+            let conf = accept(&text)?;
+            let facts = nodes.inspect(&text).await?;
             let review = Review { conf: &conf, successors: &successors(&files), facts: &facts, pacemaker: &pacemaker };
             let mut problems = review.disagreements();
             if !problems.is_empty() {

@@ -63,10 +63,13 @@ impl TakeOverKeepalived {
 
     /// Fails unless exactly one node has the addresses of each service.
     pub async fn holders(&self, cluster: &dyn Cluster) -> Result<Holders> {
-        let (conf, facts) = (accept(&self.text)?, self.nodes(cluster).inspect(&self.text).await?);
-        let (mut holders, mut problems) = (Holders::new(), Vec::new());
+        let conf = accept(&self.text)?;
+        let facts = self.nodes(cluster).inspect(&self.text).await?;
+        let mut holders = Holders::new();
+        let mut problems = Vec::new();
         for service in conf.services.iter().filter(|service| !service.copies) {
-            let (name, addresses) = (service.name.bare(), addresses(service));
+            let name = service.name.bare();
+            let addresses = addresses(service);
             let holding = facts.iter().filter(|(_, facts)| addresses.iter().any(|it| facts.running.contains(*it)));
             match Vec::from_iter(holding.map(|(node, _)| node))[..] {
                 _ if !service.autostart => {
@@ -88,7 +91,8 @@ impl TakeOverKeepalived {
 
     /// The configuration with the services of the file; those in `held` do not start by themselves.
     fn with_services(&self, present: &str, held: &[ServiceName]) -> Result<Document> {
-        let (wanted, before) = (Document::parse(&self.text).0, Document::parse(present).0);
+        let wanted = Document::parse(&self.text).0;
+        let before = Document::parse(present).0;
         let mut next = before.clone();
         if let Some(rm) = wanted.select("/cluster/rm").into_iter().next() {
             declared::merge(&mut next, &wanted, rm)?;
@@ -118,7 +122,8 @@ impl TakeOverKeepalived {
 
     /// The addresses do not move while keepalived is paused.
     async fn end_keepalived(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (nodes, deadline) = (self.nodes(ctx.cluster), ctx.cluster.deadline(INSPECTION_LIMIT));
+        let nodes = self.nodes(ctx.cluster);
+        let deadline = ctx.cluster.deadline(INSPECTION_LIMIT);
         let found = async {
             nodes.on_all(TakeOverStep::PauseKeepalived).await?;
             let holders = self.holders(ctx.cluster).await?;
@@ -144,7 +149,8 @@ impl TakeOverKeepalived {
     }
 
     async fn start(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (nodes, conf) = (self.nodes(ctx.cluster), accept(&self.text)?);
+        let nodes = self.nodes(ctx.cluster);
+        let conf = accept(&self.text)?;
         let holders: Holders = ctx.recall(HOLDERS).await?.ok_or_else(not_taken_over)?;
         let late = || Failure::unreachable("the services have not started; find the cause with: clustat --diagnose");
         let runs =

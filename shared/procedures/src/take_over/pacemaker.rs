@@ -131,7 +131,8 @@ impl TakeOver {
 
     /// After this, Pacemaker changes nothing, and the check still holds.
     async fn hold(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (cluster, nodes) = (ctx.cluster, self.nodes(ctx.cluster));
+        let cluster = ctx.cluster;
+        let nodes = self.nodes(ctx.cluster);
         let mut text = self.conf_text(cluster).await?;
         // A password that is moved later restarts its resource.
         if matches!(self.source, ConfSource::Cib { .. }) {
@@ -159,7 +160,9 @@ impl TakeOver {
 }
 
 async fn compare(nodes: Nodes<'_>, text: &str) -> Result<(Vec<Text>, Vec<Row>)> {
-    let (cluster, first, conf) = (nodes.cluster, nodes.first()?, &accept(text)?);
+    let cluster = nodes.cluster;
+    let first = nodes.first()?;
+    let conf = &accept(text)?;
     if conf.nodes.len() != nodes.all.len() || !conf.nodes.iter().all(|node| nodes.all.contains(&node.name)) {
         return Err(Failure::refused("a take-over cannot rename, add or remove nodes"));
     }

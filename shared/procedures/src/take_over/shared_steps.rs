@@ -78,7 +78,8 @@ impl Nodes<'_> {
 
     /// Those problems, and the time of the slowest query.
     pub(crate) async fn query_devices(&self, conf: &Conf) -> (Vec<Text>, Duration) {
-        let (mut problems, mut slowest_ms) = (Vec::new(), 0);
+        let mut problems = Vec::new();
+        let mut slowest_ms = 0;
         for node in &conf.nodes {
             let Some(other) = self.all.iter().find(|other| **other != node.name) else { continue };
             for device in devices_to_query(node).map_err(|problem| problems.push(problem)).unwrap_or_default() {

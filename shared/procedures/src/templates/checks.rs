@@ -44,7 +44,8 @@ pub(super) fn fault(wanted: &ServiceFromTemplate) -> Option<FieldError> {
 }
 
 fn reporting(wanted: &ServiceFromTemplate, (kind, port): (CheckKind, u16), more: &[(&str, &str)]) -> ResourceSpec {
-    let (address, port) = (wanted.checked_address(), port.to_string());
+    let address = wanted.checked_address();
+    let port = port.to_string();
     let common = [("type", kind.name()), ("address", &address), ("port", &port), ("on_failure", "report")];
     resource(ELEMENT, &[&common, more].concat(), Vec::new())
 }
@@ -75,7 +76,8 @@ async fn answers(
     if ports.is_empty() {
         return Ok((ports, Vec::new()));
     }
-    let (view, nodes) = (ctx.cluster.view().await, ctx.cluster.nodes().await?);
+    let view = ctx.cluster.view().await;
+    let nodes = ctx.cluster.nodes().await?;
     let client = nodes.iter().find(|node| *node != owner && view.is_member(node)).unwrap_or(owner);
     let requests = InspectServer { address: wanted.ip(), ports, is_web: is_web(wanted), ..InspectServer::default() };
     let answers = ctx.cluster.call(client, calls::INSPECT_SERVER, &requests).await?.answers;
@@ -106,7 +108,8 @@ pub(super) async fn add_for_ports(
     if announcement(wanted).is_none() {
         return Ok(Vec::new());
     }
-    let (conf, view) = (model(&ctx.cluster.conf().await?)?, ctx.cluster.view().await);
+    let conf = model(&ctx.cluster.conf().await?)?;
+    let view = ctx.cluster.view().await;
     let owner = view.live().and_then(|status| status.service(name)?.owner.as_ref());
     let Some((service, owner)) = conf.service(name).zip(owner) else { return Ok(Vec::new()) };
     let units: Vec<String> = start_order::start_order(service).into_iter().filter_map(unit_of).collect();
@@ -133,7 +136,8 @@ pub(super) async fn add_for_ports(
         said.push(sentence!("these ports have no client check: {ports}", ports));
     }
     if let Some(web) = answers.iter().find(|answer| answer.kind.has("path") && wanted.page.is_none()) {
-        let (kind, port) = (format!("type={}", web.kind.name()), format!("port={}", web.port));
+        let kind = format!("type={}", web.kind.name());
+        let port = format!("port={}", web.port);
         let start = ["ccs", "-h", owner.as_str(), "--addsubservice", name.bare(), ELEMENT, &kind, &port];
         let command = commands::line(start.into_iter().chain(["on_failure=report", "path=/PAGE"]));
         said.push(sentence!("to check a page that needs its back end, run: {command}", command));

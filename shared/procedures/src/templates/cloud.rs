@@ -37,7 +37,8 @@ impl Cloud {
 
 /// The entries that are missing for the cloud, or that it would ignore.
 pub(super) fn faults(wanted: &ServiceFromTemplate) -> Vec<FieldError> {
-    let (is_cloud, is_aws) = (wanted.cloud.is_some(), wanted.cloud.is_some_and(Cloud::is_aws));
+    let is_cloud = wanted.cloud.is_some();
+    let is_aws = wanted.cloud.is_some_and(Cloud::is_aws);
     let entries = [
         ("address", wanted.address.is_some(), is_cloud || wanted.interface.is_some(), true),
         ("interface", wanted.interface.is_some(), is_aws || wanted.cloud == Some(Cloud::Google), true),
@@ -65,10 +66,12 @@ pub(super) fn faults(wanted: &ServiceFromTemplate) -> Vec<FieldError> {
 
 /// The resources for the address, with the programs that start after it.
 pub(super) fn with_address(wanted: &ServiceFromTemplate, programs: Vec<ResourceSpec>) -> Vec<ResourceSpec> {
-    let (name, interface) = (("name", wanted.name.as_str()), wanted.interface.as_deref().unwrap_or_default());
+    let name = ("name", wanted.name.as_str());
+    let interface = wanted.interface.as_deref().unwrap_or_default();
     if wanted.cloud.is_some_and(Cloud::is_aws) {
         // This agent also adds the address to the interface.
-        let (ip, table) = (wanted.ip().map(|ip| ip.to_string()), wanted.route_table.as_deref().unwrap_or_default());
+        let ip = wanted.ip().map(|ip| ip.to_string());
+        let table = wanted.route_table.as_deref().unwrap_or_default();
         let route = [("ip", ip.as_deref().unwrap_or_default()), ("routing_table", table), ("interface", interface)];
         let login = (wanted.cloud == Some(Cloud::AwsRole)).then_some(("auth_type", "role"));
         return vec![resource(

@@ -80,7 +80,8 @@ pub(super) fn of_nodes(wanted: &ServiceFromTemplate, found: &ResolvedValues, rep
 }
 
 fn unanswered(wanted: &ServiceFromTemplate, report: &Report) -> Option<Finding> {
-    let (node, why) = (&report.node, report.facts.as_ref().err()?);
+    let node = &report.node;
+    let why = report.facts.as_ref().err()?;
     let text = sentence!("Cannot check {node}: {why}", node, why);
     let remedy = sentence!("Correct this and try again, or choose a restricted failover domain without {node}.", node);
     match (report.may_run, wanted.template.server().is_some(), wanted.device.is_some()) {
@@ -337,10 +338,12 @@ pub(super) fn of_services(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
     let port_of = |service: &Service| {
         service.checks.iter().find_map(|check| check.port).or(client_checks::defaults(CheckKind::Tcp, &service.tree).1)
     };
-    let (ours, own_port) = (used(own), port_of(own));
+    let ours = used(own);
+    let own_port = port_of(own);
     let conflict = |other: &Service| {
         let meets = conf.nodes.iter().any(|node| is_allowed(conf, own, node.id) && is_allowed(conf, other, node.id));
-        let (theirs, service) = (used(other), other.name.bare());
+        let theirs = used(other);
+        let service = other.name.bare();
         let is_taken = |thing: &&FootprintItem| theirs.iter().any(|their| their == *thing || their.collides(thing));
         let thing = ours.iter().filter(is_taken).find_map(|thing| match thing {
             FootprintItem::Disk(device) => Some(device.clone()),

@@ -257,7 +257,8 @@ impl ServiceFromTemplate {
 
     pub(super) fn service(&self, found: &ResolvedValues) -> ServiceSpec {
         let given = |value: &Option<String>| value.clone().unwrap_or_default();
-        let (name, domain) = (self.name.as_str(), given(&self.domain));
+        let name = self.name.as_str();
+        let domain = given(&self.domain);
         let mut own = attributes(&[("domain", &domain), ("recovery", "relocate")]);
         if self.template == ServiceTemplate::Vm {
             own.extend(attributes(&[("xmlfile", &given(&self.xmlfile))]));

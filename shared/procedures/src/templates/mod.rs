@@ -129,7 +129,8 @@ fn subject(wanted: &ServiceFromTemplate) -> InspectServer {
 
 /// Checks a new service against the nodes and the configuration `text`. Changes nothing.
 pub async fn review(cluster: &dyn Cluster, wanted: &ServiceFromTemplate, text: &str) -> Result<Review> {
-    let (entered, wanted) = (wanted, &replicated::with_device(wanted)?);
+    let entered = wanted;
+    let wanted = &replicated::with_device(wanted)?;
     let assumed = wanted.service(&wanted.assumed());
     check_entries(wanted, &assumed)?;
     without_fencing::check(wanted, text, &assumed)?;
@@ -230,8 +231,8 @@ impl Creation {
         let (Some(device), Some(directory)) = (&self.setup.device, &self.setup.directory) else { return Ok(()) };
         let steps = ctx.task.steps().await?;
         let Some(step) = steps.iter().find(|step| step.name == Step::Data.name()) else { return Ok(()) };
-        let (ctx, query) =
-            (&Context { step, ..*ctx }, FolderQuery { name: String::new(), mountpoint: Some(directory.clone()) });
+        let ctx = &Context { step, ..*ctx };
+        let query = FolderQuery { name: String::new(), mountpoint: Some(directory.clone()) };
         let node = ctx.node()?;
         match guard::inspect(ctx, node, &query).await? {
             None => return guard::require_review(ctx, node),
@@ -257,7 +258,8 @@ impl Creation {
     }
 
     async fn save(&self, ctx: &Context<'_>) -> Result<Text> {
-        let (service, text) = (&self.service, ctx.cluster.conf().await?);
+        let service = &self.service;
+        let text = ctx.cluster.conf().await?;
         if self.is_saved(&text) {
             return Ok(saved(None));
         }

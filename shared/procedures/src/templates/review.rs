@@ -148,7 +148,8 @@ fn resolve(wanted: &ServiceFromTemplate, hosts: &[RespondingNode<'_>], unique: u
     let is_samba = wanted.template == ServiceTemplate::Samba;
     if settings.is_some_and(|settings| settings.login == Login::NewAccount) && (is_samba || wanted.listen().is_some()) {
         // luci deletes a secret that ends in a dot and a number when cluster.conf does not use it, as with Samba.
-        let (name, mark) = (wanted.plain_name(), if is_samba { '-' } else { '.' });
+        let name = wanted.plain_name();
+        let mark = if is_samba { '-' } else { '.' };
         let secret = format!("{name}.password{mark}{unique:08x}");
         found.account = Some(Account { user: format!("{name}_app"), secret });
     }

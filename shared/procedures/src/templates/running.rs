@@ -25,7 +25,8 @@ pub struct RunningServers {
 pub async fn running_servers(cluster: &dyn Cluster, text: &str) -> Result<RunningServers> {
     let managed = servers::all_of(&model(text)?);
     let is_managed = |it: &Profile| managed.iter().any(|own| own.unit == it.unit || it.parts.contains(&own.unit));
-    let (mut found, mut gaps) = (BTreeMap::new(), Vec::new());
+    let mut found = BTreeMap::new();
+    let mut gaps = Vec::new();
     let subject = InspectServer { running: true, ..InspectServer::default() };
     for Report { node, facts, .. } in inspect(cluster, &subject, &cluster.nodes().await?).await? {
         match facts.map(|facts| facts.running) {

@@ -87,7 +87,8 @@ fn verify(password: &str, hash: &str, memory: &mut Vec<Block>) -> Option<bool> {
     let params = Params::try_from(&parsed).ok()?;
     let algorithm = Algorithm::try_from(parsed.algorithm.as_str()).ok()?;
     let version = parsed.version.map(Version::try_from).transpose().ok()?.unwrap_or_default();
-    let (salt, expected) = (parsed.salt?, parsed.hash?);
+    let salt = parsed.salt?;
+    let expected = parsed.hash?;
     let mut computed = vec![0; expected.as_bytes().len()];
     memory.resize(params.block_count(), Block::default());
     let argon2 = Argon2::new(algorithm, version, params);
@@ -284,8 +285,8 @@ impl App {
     ) -> Result<NewSession, AppError> {
         check_user_name(name)?;
         check_password(&password)?;
-        let (token, expired) =
-            (tokens::hash(token), || AppError::Conflict("this link has expired; log in instead".into()));
+        let token = tokens::hash(token);
+        let expired = || AppError::Conflict("this link has expired; log in instead".into());
         // Before the expensive hash: anyone can send this form.
         if !self.repo.is_setup_link(&token).await? {
             return Err(expired());
@@ -302,7 +303,8 @@ impl App {
     }
 
     async fn open_session(&self, user: User, from: SessionOrigin<'_>) -> Result<NewSession, AppError> {
-        let (token, csrf) = (tokens::random(), tokens::random());
+        let token = tokens::random();
+        let csrf = tokens::random();
         let session = tokens::hash(&token);
         self.repo.open_session(&session, user.id, &csrf, from).await?;
         self.repo.remember_address(user.id, from.address).await?;

@@ -54,7 +54,8 @@ impl App {
         service: &ServiceName,
         command: &Command,
     ) -> Result<Vec<ServiceName>, AppError> {
-        let (request, nothing) = (command.clone(), Command::Freeze { service: service.clone() });
+        let request = command.clone();
+        let nothing = Command::Freeze { service: service.clone() };
         let prediction = self.predict(cluster, &Assumption::Request { command: request }).await?.what;
         // Without a predicted effect, the request must not be sent: a moment later, the cluster might accept it.
         if let Some(refusal) = &prediction.refused {

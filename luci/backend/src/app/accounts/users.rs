@@ -69,7 +69,8 @@ pub struct AccountSummary {
 impl App {
     /// All accounts by name; always four queries, regardless of their number.
     pub async fn accounts(&self) -> Result<Vec<AccountSummary>, RepoError> {
-        let (mut grants, factors) = (self.repo.grants().await?, self.repo.users_with_factor().await?);
+        let mut grants = self.repo.grants().await?;
+        let factors = self.repo.users_with_factor().await?;
         let mut tags = self.repo.tag_grants().await?;
         let listed = |user: User| AccountSummary {
             tags: tags.remove(&user.id).unwrap_or_default(),
@@ -117,7 +118,8 @@ impl App {
     pub async fn add_user(&self, who: &Principal, name: &str, password: String, roles: &Roles) -> Result<(), AppError> {
         check_user_name(name)?;
         check_password(&password)?;
-        let (clusters, tags) = (self.cluster_roles(roles).await?, self.operator_tags(roles).await?);
+        let clusters = self.cluster_roles(roles).await?;
+        let tags = self.operator_tags(roles).await?;
         let hash = hash_password(password).await?;
         if !self.repo.add_user(name, &hash, roles.everywhere).await? {
             return Err(AppError::field("name", sentence!("an account named {name} already exists", name)));
@@ -134,7 +136,8 @@ impl App {
         if !self.has_pam() {
             return Err(AppError::field("login", "PAM login is disabled; set LUCI_PAM_SERVICE to enable it"));
         }
-        let (clusters, tags) = (self.cluster_roles(roles).await?, self.operator_tags(roles).await?);
+        let clusters = self.cluster_roles(roles).await?;
+        let tags = self.operator_tags(roles).await?;
         if !self.repo.add_pam_user(name, roles.everywhere).await? {
             return Err(AppError::field("name", sentence!("an account named {name} already exists", name)));
         }
@@ -151,7 +154,8 @@ impl App {
         if user.id == who.id {
             return Err(AppError::Conflict("you cannot change the roles of your own account".into()));
         }
-        let (clusters, tags) = (self.cluster_roles(roles).await?, self.operator_tags(roles).await?);
+        let clusters = self.cluster_roles(roles).await?;
+        let tags = self.operator_tags(roles).await?;
         self.repo.set_roles(user.id, roles.everywhere, &clusters).await?;
         self.repo.set_tag_grants(user.id, &tags).await?;
         self.watchers.touch_rights();

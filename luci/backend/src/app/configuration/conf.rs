@@ -155,7 +155,8 @@ impl ConfChange<'_> {
         };
         // Audit before sending, so that no version takes effect without an entry.
         if let Some(who) = self.who {
-            let (name, result) = (&self.cluster.name, sentence!("version {version}", version = stored.version));
+            let name = &self.cluster.name;
+            let result = sentence!("version {version}", version = stored.version);
             app.audit(who, Some(name), CHANGE, name, &stored.message, &result).await?;
         }
         // Stored before sending, so that luci can identify the version as its own in any case.

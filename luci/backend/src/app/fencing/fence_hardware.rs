@@ -25,8 +25,10 @@ impl App {
     /// Queries the planned devices of these nodes, each from another member. Stops at the first problem, because wrong
     /// logins can lock an account.
     pub async fn first_device_problem(&self, cluster: &Cluster, nodes: &[Node]) -> Option<Text> {
-        let (reach, begun) = (self.reach(cluster), Instant::now());
-        let (view, testers) = (reach.view().await, reach.nodes().await.ok()?);
+        let reach = self.reach(cluster);
+        let begun = Instant::now();
+        let view = reach.view().await;
+        let testers = reach.nodes().await.ok()?;
         for node in nodes {
             let Some(device) = node.methods.first().and_then(|method| method.devices.first()) else { continue };
             for tester in &testers {

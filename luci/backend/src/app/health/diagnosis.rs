@@ -40,7 +40,8 @@ impl App {
         let nodes = self.repo.nodes_of(cluster.id).await?;
         let call = &service.map_or(calls::DIAGNOSIS, |service| calls::DIAGNOSIS.with("service", service.as_str()));
         let asked = nodes.iter().map(|node| async move { self.clients.paired(node)?.call(call.clone(), &()).await });
-        let (mut diagnoses, mut unreachable) = (Vec::new(), Vec::new());
+        let mut diagnoses = Vec::new();
+        let mut unreachable = Vec::new();
         for (node, result) in nodes.iter().zip(join_all(asked).await) {
             match (result, service) {
                 (Ok(diagnosis), _) => diagnoses.push(diagnosis),

@@ -63,7 +63,9 @@ impl App {
         if let (None, Some(Plan::Drill(planned)), Some(cluster)) =
             (self.repo.drill(&task.id).await?, outline(task), task.cluster_id)
         {
-            let (id, user, result) = (task.id.clone(), task.user_name.clone(), DrillResult::Running);
+            let id = task.id.clone();
+            let user = task.user_name.clone();
+            let result = DrillResult::Running;
             let drill = Drill {
                 id,
                 cluster,

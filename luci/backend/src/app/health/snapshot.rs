@@ -149,7 +149,8 @@ impl App {
         if !kind.can_be_accepted() {
             return Err(AppError::Conflict("only risks can be accepted, not failures".into()));
         }
-        let (reason, now) = (reason.trim(), clock::now_ms());
+        let reason = reason.trim();
+        let now = clock::now_ms();
         let mut fields = Vec::new();
         if reason.is_empty() || reason.chars().count() > REASON_MAX {
             fields.push(FieldError::new("reason", "enter a reason of at most 500 characters"));
@@ -192,8 +193,8 @@ impl App {
         key: &str,
         Acceptance { by, reason, until }: Acceptance,
     ) -> Result<(), AppError> {
-        let (risk, mut changes) =
-            (&AcceptedRisk { key: key.to_owned(), by, reason, until }, self.watchers.subscribe_any());
+        let risk = &AcceptedRisk { key: key.to_owned(), by, reason, until };
+        let mut changes = self.watchers.subscribe_any();
         self.ask_members(cluster, |ricci| async move { ricci.call(calls::ACCEPT_RISK, risk).await }).await?;
         let is_shown = || self.shared_risks(cluster).is_some_and(|keys| keys.contains(&risk.key) == (until > Time(0)));
         let _ =

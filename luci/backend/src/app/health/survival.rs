@@ -113,7 +113,9 @@ impl App {
         if is_due && !std::mem::replace(&mut entry.is_asking, true) {
             let earliest = entry.answer.as_ref().map_or_else(Instant::now, |(_, at, _)| *at + PAUSE);
             let asked = ask(self.clone(), cluster.clone());
-            let (app, cluster, answers) = (self.clone(), cluster.clone(), Arc::clone(answers));
+            let app = self.clone();
+            let cluster = cluster.clone();
+            let answers = Arc::clone(answers);
             self.background.spawn("survival", async move {
                 tokio::time::sleep_until(earliest).await;
                 let state = app.watchers.snapshot_or_unknown(&cluster).live().map_or(0, fingerprint);
@@ -133,7 +135,8 @@ impl App {
         cluster: &Cluster,
     ) -> Result<Option<WeakPointChanges>, AppError> {
         let conf @ Some(_) = self.next_conf(who, cluster).await? else { return Ok(None) };
-        let (now, next) = (SurvivalQuery::default(), SurvivalQuery { pairs: false, conf });
+        let now = SurvivalQuery::default();
+        let next = SurvivalQuery { pairs: false, conf };
         let both = async { tokio::try_join!(self.survival(cluster, &now), self.survival(cluster, &next)) };
         let Ok(Ok((now, next))) = tokio::time::timeout(DRAFT_WAIT, Box::pin(both)).await else { return Ok(None) };
         Ok(Some(WeakPointChanges { created: next.what.beyond(&now.what), removed: now.what.beyond(&next.what) }))

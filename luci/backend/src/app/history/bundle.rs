@@ -34,7 +34,8 @@ impl App {
         let busy = |_| AppError::TooMany("another support bundle is being created; try again in a minute".into());
         let _only = self.bundling.try_lock().map_err(busy)?;
         let at_us = clock::now_ms().unsigned_abs() * 1000;
-        let (from, to) = (time_text(period.since_us), time_text(period.until_us.unwrap_or(at_us)));
+        let from = time_text(period.since_us);
+        let to = time_text(period.until_us.unwrap_or(at_us));
         let detail = sentence!("period {from} to {to}", from, to);
         self.audit(who, Some(&cluster.name), "download-support-bundle", &cluster.name, detail, "requested").await?;
         let nodes = self.repo.nodes_of(cluster.id).await?;

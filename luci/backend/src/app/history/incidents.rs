@@ -24,7 +24,8 @@ const ROUNDS_MAX: usize = 1_000;
 impl App {
     /// The incidents of the latest events and of the last day, newest first.
     pub async fn recent_incidents(&self, cluster: &Cluster) -> Result<Vec<Incident>, AppError> {
-        let (recent, now) = (self.recent_events.of(cluster.id), clock::now_ms());
+        let recent = self.recent_events.of(cluster.id);
+        let now = clock::now_ms();
         let mut cached = recent.incidents.lock().await;
         if cached.is_none() {
             let oldest = self.latest_events(cluster).await?.last().map_or(now, |event| event.at);

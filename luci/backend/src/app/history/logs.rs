@@ -106,7 +106,8 @@ impl App {
             let log = async { self.clients.paired(node)?.call(calls::LOGS, query).await };
             log.await.map_err(|error| error.text())
         });
-        let (mut logs, mut unreachable) = (Vec::new(), Vec::new());
+        let mut logs = Vec::new();
+        let mut unreachable = Vec::new();
         for (node, result) in nodes.iter().zip(join_all(asked).await) {
             match result {
                 Ok(log) => logs.push((node.name.clone(), log)),

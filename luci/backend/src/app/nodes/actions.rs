@@ -60,7 +60,8 @@ impl NodeOrder {
 
 /// Asks for the leases of running tasks that conflict with taking this node away.
 fn held_leases(node: &NodeName) -> LeaseRequest {
-    let (claim, title) = (Claim::Node(node.clone()), Text::default());
+    let claim = Claim::Node(node.clone());
+    let title = Text::default();
     // Nothing that only stands in line is earlier than this.
     let lease = Lease { holder: String::new(), title, origin: String::new(), claim, needs: Vec::new(), since: Time(0) };
     LeaseRequest { action: LeaseAction::Ask, lease }

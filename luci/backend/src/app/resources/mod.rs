@@ -162,7 +162,10 @@ impl App {
         let schema = self.agent_schema(cluster, AgentClass::Resource, &agent).await?;
         let given: Vec<(String, String)> = parameters.into_iter().collect();
         let rows = self.repo.nodes_of(cluster.id).await?;
-        let (rows, name, given, schema) = (&rows, &agent, &given, schema.as_ref());
+        let rows = &rows;
+        let name = &agent;
+        let given = &given;
+        let schema = schema.as_ref();
         let asked = nodes.iter().map(|node| async move {
             let paired = rows.iter().find(|row| row.name == *node).map(|row| self.clients.paired(row));
             let Some(Ok(ricci)) = paired else {

@@ -94,7 +94,8 @@ impl App {
     ) -> Result<(Review, Option<String>), AppError> {
         let (review, plan) = Box::pin(self.plan_reviewed(cluster, change)).await?;
         let Some(plan) = plan.filter(|_| accepted.covers(&review)) else { return Ok((review, None)) };
-        let ((action, object), detail) = (change.audited(), Text::clauses(review.changes.iter().cloned()));
+        let (action, object) = change.audited();
+        let detail = Text::clauses(review.changes.iter().cloned());
         let task = self.start(who, cluster, Start::new(plan, action, object, detail)).await?;
         Ok((review, Some(task)))
     }

@@ -82,7 +82,8 @@ impl App {
         (review, plan): (&Review, Restore),
         entries: &RestoreEntries,
     ) -> Result<String, AppError> {
-        let (service, action) = (plan.service.clone(), if plan.is_test { "test-restore" } else { "restore-database" });
+        let service = plan.service.clone();
+        let action = if plan.is_test { "test-restore" } else { "restore-database" };
         let start = Start::new(plan, action, service.as_str(), changes(review));
         self.start(who, cluster, Start { secret: entries.backup.secrets(), ..start }).await
     }

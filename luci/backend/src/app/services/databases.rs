@@ -115,7 +115,8 @@ impl App {
     ) -> Result<(Review, Option<String>), AppError> {
         let (review, database) = Box::pin(AddDatabase::plan(&self.reach(cluster), entries)).await?;
         let Some(database) = database.filter(|_| accepted.covers(&review)) else { return Ok((review, None)) };
-        let (name, detail) = (database.creation.service.name.clone(), Text::clauses(review.changes.iter().cloned()));
+        let name = database.creation.service.name.clone();
+        let detail = Text::clauses(review.changes.iter().cloned());
         let task = self.start(who, cluster, Start::new(database, "add-database", name.as_str(), detail)).await?;
         Ok((review, Some(task)))
     }

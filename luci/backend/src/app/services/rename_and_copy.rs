@@ -81,7 +81,8 @@ pub fn copy(document: &Document, service: &ServiceName, to: &str, values: &CopyV
         own.attributes.retain(|_, value| !value.is_empty());
         let now = uses(&own);
         if uses(&before).iter().any(|thing| thing.is_for_one_node() && now.contains(thing)) {
-            let (resource, service) = (identity(spec), service.bare());
+            let resource = identity(spec);
+            let service = service.bare();
             let text = sentence!("{resource} belongs to {service}; enter another address or disk", resource, service);
             return Err(AppError::field(format!("resource-{place}"), text));
         }

@@ -50,7 +50,10 @@ impl App {
             if !self.known_storage.change(node.id, |known| known.begin_query(age, slow)) {
                 continue;
             }
-            let (app, done, id, cluster) = (self.clone(), done.clone(), node.id, cluster.id);
+            let app = self.clone();
+            let done = done.clone();
+            let id = node.id;
+            let cluster = cluster.id;
             self.background.spawn("storage", async move {
                 let facts = app.storage_of(node).await;
                 let known =

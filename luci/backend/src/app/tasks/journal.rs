@@ -65,7 +65,8 @@ impl<'a> Journal<'a> {
 
     /// An aborted drill saves nothing more, so it causes no failure.
     async fn keep_drill(&self, record: DrillRecord) -> Result<()> {
-        let (repo, stored) = (&self.app.repo, self.app.drill_of(&self.task).await?);
+        let repo = &self.app.repo;
+        let stored = self.app.drill_of(&self.task).await?;
         repo.set_drill_report(&stored.id, &record.report).await?;
         let is_kept = match record.result {
             DrillResult::Running if stored.caused_at.is_some() => true,
@@ -138,7 +139,8 @@ impl procedures::Task for Journal<'_> {
 
     fn wish(&self) -> BoxFuture<'_, Result<TaskControl>> {
         Box::pin(async {
-            let (repo, id) = (&self.app.repo, &self.task.id);
+            let repo = &self.app.repo;
+            let id = &self.task.id;
             if repo.task(id).await?.is_none_or(|task| task.state != TaskState::Running) {
                 return Ok(TaskControl::Cancel);
             }
@@ -156,7 +158,8 @@ impl procedures::Task for Journal<'_> {
 
     fn note<'a>(&'a self, note: NoteKey<'a>) -> BoxFuture<'a, Result<Option<Value>>> {
         Box::pin(async move {
-            let (repo, id) = (&self.app.repo, &self.task.id);
+            let repo = &self.app.repo;
+            let id = &self.task.id;
             match note {
                 NoteKey::OfStep(step, node) => {
                     Ok(serde_json::from_str(&repo.step_memo(id, self.row(node).await?, step).await?).ok())

@@ -202,7 +202,8 @@ impl App {
             at: clock::now_ms(),
             ended_at: None,
         };
-        let (planned, mut steps) = (plan.procedure().steps(), Vec::new());
+        let planned = plan.procedure().steps();
+        let mut steps = Vec::new();
         for step in &planned {
             let row = |name: &NodeName| {
                 let node = nodes.iter().find(|node| node.name == *name);

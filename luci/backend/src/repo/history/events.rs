@@ -212,7 +212,8 @@ impl Condition {
     fn new(cluster: ClusterId, filter: &EventFilter) -> Self {
         let mut condition = Self { sql: "cluster_id = $1".to_owned(), values: vec![Value::Number(cluster.0)] };
         if let Some((kind, name)) = &filter.subject {
-            let (kind, name) = (Value::Text((*kind).to_owned()), Value::Text(name.clone()));
+            let kind = Value::Text((*kind).to_owned());
+            let name = Value::Text(name.clone());
             let places = (condition.place(kind), condition.place(name));
             condition.and(&format!("subject_kind = {} AND subject = {}", places.0, places.1));
         }

@@ -98,7 +98,8 @@ impl Devices {
         (conf, nodes): (&Conf, &[(&Node, bool)]),
         is_requested: bool,
     ) -> Result<Vec<DeviceQuery>, AppError> {
-        (self.due_at, self.failed) = (clock::now_ms() + EVERY_MS, Vec::new());
+        self.due_at = clock::now_ms() + EVERY_MS;
+        self.failed = Vec::new();
         self.query_all(app, cluster, (conf, nodes), (&[], is_requested)).await
     }
 
@@ -110,7 +111,8 @@ impl Devices {
         (conf, nodes): (&Conf, &[(&Node, bool)]),
         (held, is_requested): (&[FailedDevice], bool),
     ) -> Result<Vec<DeviceQuery>, AppError> {
-        let (mut queries, snapshot) = (Vec::new(), app.watchers.snapshot_or_unknown(cluster));
+        let mut queries = Vec::new();
+        let snapshot = app.watchers.snapshot_or_unknown(cluster);
         let answers = snapshot.live().and_then(|status| status.evidence.as_ref()).map_or(&[][..], |it| &it.fencing);
         // A single node has no peer to fence it.
         for (place, (node, _)) in nodes.iter().enumerate().filter(|_| nodes.len() > 1) {
@@ -123,7 +125,8 @@ impl Devices {
                 // A member that the device has failed learns of a repair from a query on its own node.
                 let waiting = of_member.filter(|it| it.state == FenceState::Silent).and_then(|it| it.by.as_ref());
                 let waiting = nodes.iter().find(|(node, responds)| *responds && Some(&node.name) == waiting);
-                let (tester, watched) = (waiting.map(|(node, _)| *node).or(tester), method.power_devices());
+                let tester = waiting.map(|(node, _)| *node).or(tester);
+                let watched = method.power_devices();
                 for (number, device) in method.devices.iter().enumerate() {
                     let is_watched = !is_requested && watched.iter().any(|it| it.device == device.device);
                     let failed_at = held.iter().find(|it| it.device == *device).map(|it| clock::time(it.at));
@@ -131,7 +134,8 @@ impl Devices {
                         Some(evidence) => self.note(device, answer_of_member(evidence, watched.len()), (0, 0)),
                         None => self.answer(app, cluster, (tester, device), held).await?,
                     };
-                    let (node, place) = (node.name.clone(), format!("{} {number}", method.name));
+                    let node = node.name.clone();
+                    let place = format!("{} {number}", method.name);
                     queries.push(DeviceQuery { node, place, device: device.device.clone(), answer });
                 }
             }

@@ -85,7 +85,9 @@ async fn begin(app: &App, Checker { running, busy, idle }: &mut Checker) -> Resu
             next_at = next_at.min(first_at);
             continue;
         }
-        let (id, app, mut devices) = (cluster.id, app.clone(), devices.clone());
+        let id = cluster.id;
+        let app = app.clone();
+        let mut devices = devices.clone();
         let check = running.spawn(async move {
             let checked = match due_at <= now {
                 true => check(&app, &cluster, &mut devices).await,

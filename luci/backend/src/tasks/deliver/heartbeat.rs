@@ -26,7 +26,8 @@ pub async fn run(app: App) {
 
 /// Calls each heartbeat whose clusters have no problem of its severity, unless a channel for messages is failing.
 pub async fn beat(app: &App) -> Result<(), AppError> {
-    let (channels, clusters) = (app.repo.channels().await?, app.repo.clusters().await?);
+    let channels = app.repo.channels().await?;
+    let clusters = app.repo.clusters().await?;
     let is_well = |heartbeat: &Channel| {
         let counts = |one: &Problem| {
             one.kind != ProblemKind::Channel && !one.kind.is_forecast() && severity_of(one) >= heartbeat.severity

@@ -31,7 +31,8 @@ type BusyChannels = HashMap<Id, ChannelId>;
 
 /// Runs until luci stops.
 pub async fn run(app: App) {
-    let (mut deliveries, mut busy) = (JoinSet::new(), BusyChannels::new());
+    let mut deliveries = JoinSet::new();
+    let mut busy = BusyChannels::new();
     loop {
         let wait = match begin(&app, &mut deliveries, &mut busy).await {
             Ok(Some(due_at)) => Duration::from_millis(u64::try_from(due_at - clock::now_ms()).unwrap_or_default()),
@@ -58,7 +59,8 @@ async fn begin(app: &App, deliveries: &mut JoinSet<()>, busy: &mut BusyChannels)
     let now = clock::now_ms();
     let (due, later): (Vec<_>, Vec<_>) = waiting.into_iter().partition(|one| one.next_at.is_some_and(|at| at <= now));
     for notice in due {
-        let (channel, app) = (notice.channel_id, app.clone());
+        let channel = notice.channel_id;
+        let app = app.clone();
         let delivery = deliveries.spawn(async move {
             if let Err(error) = deliver(&app, &notice).await {
                 tracing::warn!(error = model::chain(&error), "cannot record the delivery of a notification");

@@ -67,7 +67,8 @@ impl From<&StoredFinding> for FindingBody {
 }
 
 async fn body(app: &App, cluster: &Cluster) -> ApiResult<ChecksBody> {
-    let (checks, now) = (app.checks(cluster).await?, clock::now_ms());
+    let checks = app.checks(cluster).await?;
+    let now = clock::now_ms();
     let schedule = checks.schedule.as_ref();
     let result = |check: Check| CheckBody {
         check,

@@ -68,11 +68,12 @@ struct Backups {
 }
 
 async fn show(State(app): State<App>, cluster: Cluster, Path((_, service)): Service) -> ApiResult<Json<Backups>> {
-    let (name, missing) =
-        (ServiceName::parse(&service), || AppError::NoSuch { what: "service", name: service.clone() });
+    let name = ServiceName::parse(&service);
+    let missing = || AppError::NoSuch { what: "service", name: service.clone() };
     let conf = app.known_conf(cluster.id).await?.ok_or_else(missing)?;
     let (_, database) = backups::find(&conf, &name).map_err(|_| missing())?;
-    let (snapshot, is_set_up) = (app.watchers.snapshot_or_unknown(&cluster), database.backup().is_some());
+    let snapshot = app.watchers.snapshot_or_unknown(&cluster);
+    let is_set_up = database.backup().is_some();
     let status = snapshot.live().filter(|_| is_set_up).and_then(|status| status.service(&name)?.database.as_deref());
     Ok(Json(Backups {
         version: conf.version.0,
@@ -159,8 +160,8 @@ async fn restore(
     Path((_, service)): Service,
     Body(ConfirmedRestore { time, node, backup, clone, confirm, accept }): Body<ConfirmedRestore>,
 ) -> ApiResult<Response> {
-    let (service, entries) =
-        (ServiceName::parse(&service), RestoreEntries { time, node, backup, clone, stay: String::new() });
+    let service = ServiceName::parse(&service);
+    let entries = RestoreEntries { time, node, backup, clone, stay: String::new() };
     if confirm != service.bare() {
         return Err(
             AppError::field("confirm", sentence!("type the name {name} to confirm", name = service.bare())).into()

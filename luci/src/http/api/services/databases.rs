@@ -179,7 +179,8 @@ async fn change(
     Body(DatabaseChange { base, clients, mode, access, settings }): Body<DatabaseChange>,
 ) -> ApiResult<Response> {
     let name = ServiceName::parse(&service);
-    let (clients, access) = (clients.map(|networks| networks.join(" ")), access.map(|rules| rules.join("\n")));
+    let clients = clients.map(|networks| networks.join(" "));
+    let access = access.map(|rules| rules.join("\n"));
     let change = SettingsChange { clients, mode, settings, access, restart: None };
     let message = sentence!("database settings of {name} changed", name = name.bare());
     let done = app.edit_conf(&who, &cluster, ConfVersion(base), message, |current| {
@@ -266,7 +267,8 @@ async fn remove_copy(
     Path((_, service)): Service,
     Body(body): Body<CopyRemoval>,
 ) -> ApiResult<Response> {
-    let (name, node) = (ServiceName::parse(&service), body.node.as_str());
+    let name = ServiceName::parse(&service);
+    let node = body.node.as_str();
     let primary = app.primary_of(&cluster, &name);
     let message = sentence!("copy of {name} removed from {node}", name = name.bare(), node);
     let done = app.edit_conf(&who, &cluster, ConfVersion(body.base), message, |current| {
@@ -293,7 +295,8 @@ async fn repair(
     Path((_, service, action)): Path<(String, String, String)>,
     Body(body): Body<DatabaseRepair>,
 ) -> ApiResult<Response> {
-    let (repair, service) = (Repair::parse(&action)?, ServiceName::parse(&service));
+    let repair = Repair::parse(&action)?;
+    let service = ServiceName::parse(&service);
     let command = repair.command(service.clone(), &body.node)?;
     if let Some(name) = repair.confirmation(&service, &body.node).filter(|name| *name != body.confirm) {
         return Err(AppError::field("confirm", sentence!("type the name {name} to confirm", name)).into());

@@ -107,7 +107,8 @@ async fn set_tags(
     Body(body): Body<ServiceTags>,
 ) -> ApiResult<Response> {
     let name = ServiceName::parse(&service);
-    let (text, message) = (body.tags.join(","), sentence!("tags of {name} changed", name = name.bare()));
+    let text = body.tags.join(",");
+    let message = sentence!("tags of {name} changed", name = name.bare());
     let done =
         app.edit_conf(&who, &cluster, ConfVersion(body.base), message, |current| tags::set(current, &name, &text));
     Ok(changed(&cluster, &done.await?))

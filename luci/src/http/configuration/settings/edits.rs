@@ -28,7 +28,8 @@ fn in_unit(setting: &Setting, field: &str, text: &str) -> Result<String, AppErro
         )
     };
     let split = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
-    let (digits, word) = (&text[..split], text[split..].trim());
+    let digits = &text[..split];
+    let word = text[split..].trim();
     let number: u64 = digits.parse().map_err(|_| wrong())?;
     let ms = match word {
         "ms" => number,

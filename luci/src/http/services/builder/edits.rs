@@ -23,7 +23,8 @@ pub(in crate::http::services) async fn edits(
     outline: &Outline,
     mut service: ServiceSpec,
 ) -> Result<Vec<Edit>, AppError> {
-    let (mut edits, mut faults) = (Vec::new(), Vec::new());
+    let mut edits = Vec::new();
+    let mut faults = Vec::new();
     if form.text("domain") == NEW_DOMAIN {
         let domain = new_domain(known, form)?;
         service.attributes.insert("domain".to_owned(), domain.name.to_string());

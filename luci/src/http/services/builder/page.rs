@@ -78,7 +78,9 @@ pub(in crate::http::services) async fn page(
 
 /// The shared resources that the service can still get: the unused ones, and those that several services can have.
 fn usable(known: &WorkingConf, outline: &Outline) -> [Vec<(String, String)>; 2] {
-    let (references, mut unused, mut used) = (configured(known, "ref"), Vec::new(), Vec::new());
+    let references = configured(known, "ref");
+    let mut unused = Vec::new();
+    let mut used = Vec::new();
     for (one, choice) in known.conf.resources.iter().zip(choices(&known.conf)) {
         let is_here = |row: &Row| row.spec.kind == one.kind && row.spec.reference.as_ref() == Some(&one.name);
         if !outline.rows.iter().any(is_here) && !references.contains(&(one.kind.as_str(), one.name.as_str())) {
@@ -92,7 +94,8 @@ fn usable(known: &WorkingConf, outline: &Outline) -> [Vec<(String, String)>; 2] 
 
 /// It begins with all nodes, preferred in their order.
 fn new_domain(conf: &Conf, fields: &Fields) -> NewDomain {
-    let (is_new, members) = (!fields.checked("domain-name"), fields.all("node"));
+    let is_new = !fields.checked("domain-name");
+    let members = fields.all("node");
     let mut nodes = Vec::new();
     for (place, node) in (1_u32..).zip(&conf.nodes) {
         let name = node.name.to_string();
@@ -120,7 +123,8 @@ struct RenderContext<'a> {
 
 impl RenderContext<'_> {
     async fn row(&self, row: &Row) -> Result<ResourceRow, AppError> {
-        let (cluster, defined) = (&self.known.cluster, row.defined(self.known));
+        let cluster = &self.known.cluster;
+        let defined = row.defined(self.known);
         let ResourceSpec { kind, attributes, .. } = &defined;
         let hidden = [("kind", Some(kind)), ("parent", Some(&row.parent)), ("ref", row.spec.reference.as_ref())];
         let hidden = hidden.map(|(name, value)| (name.to_owned(), value.cloned().unwrap_or_default()));
@@ -139,7 +143,8 @@ impl RenderContext<'_> {
         };
         let agent = agent_of(kind, attributes).unwrap_or_default();
         if let Some(choice) = self.agents.iter().find(|it| it.name == agent && !it.missing_on.is_empty()) {
-            let (program, nodes) = (&agent, choice.missing_on.join(", "));
+            let program = &agent;
+            let nodes = choice.missing_on.join(", ");
             drawn.warnings.push(sentence!("{program} is not installed on {nodes}", program, nodes).into());
         }
         if drawn.is_reference {
@@ -169,7 +174,8 @@ impl RenderContext<'_> {
             let title = plain_told(&kind_title(&it.spec.kind));
             [title.as_str(), tree::name(&it.spec).unwrap_or_default()].join(" ")
         };
-        let (id, mut moves) = (&row.id, Vec::<(String, Text)>::new());
+        let id = &row.id;
+        let mut moves = Vec::<(String, Text)>::new();
         if let Some(other) = self.outline.passable(row) {
             moves.push((format!("up:{id}"), sentence!("Start before {name}", name = called(other)).into()));
         }
@@ -191,7 +197,8 @@ fn add_fields(drawn: &mut ResourceRow, row: &Row, form: AttributeForm) {
         drawn.hidden.push((format!("a-{name}"), attributes.get(*name).cloned().unwrap_or_default()));
     }
     for field in form.fields.into_iter().chain(form.advanced).chain(isolation_fields(kind, attributes)) {
-        let (scope, value) = (format!("{}-", row.id), field.shown().to_owned());
+        let scope = format!("{}-", row.id);
+        let value = field.shown().to_owned();
         let list = if field.required { &mut drawn.fields } else { &mut drawn.rare };
         list.push(Field { scope, value, hides_name: field.required, ..field });
     }

@@ -133,7 +133,8 @@ impl Steps<'_> {
         // Fence methods refer to devices.
         wanted.sort_by_key(|child| new.name(*child) != "fencedevices");
         let mut left: Vec<_> = self.work.children(from).map(|child| (key(&self.work, child), child)).collect();
-        let (mut gone, mut pairs) = (Vec::new(), Vec::new());
+        let mut gone = Vec::new();
+        let mut pairs = Vec::new();
         for child in wanted {
             let wanted = key(new, child);
             let found = left.iter().position(|(key, _)| *key == wanted);
@@ -156,14 +157,16 @@ impl Steps<'_> {
     }
 
     fn match_attributes(&mut self, element: ElementId, to: ElementId) {
-        let (now, wanted) = (given(&self.work, element), given(self.new, to));
+        let now = given(&self.work, element);
+        let wanted = given(self.new, to);
         let removed = now.iter().filter(|(name, _)| wanted.iter().all(|(other, _)| other != name));
         let removed = removed.map(|(name, _)| (name.clone(), String::new()));
         let changes: Pairs = wanted.iter().filter(|pair| !now.contains(pair)).cloned().chain(removed).collect();
         if changes.is_empty() || self.work.replace_attributes(element, &wanted).is_err() {
             return;
         }
-        let (place, changes) = (ElementPath::of(&self.work, element), self.with_setting_masked(to, changes));
+        let place = ElementPath::of(&self.work, element);
+        let changes = self.with_setting_masked(to, changes);
         match place.tags()[..] {
             [tag] if let Some(option) = section(tag) => self.push(&[option], &wanted),
             ["rm", kind @ ("service" | "vm")] if !place.name(1).is_empty() => {
@@ -186,10 +189,12 @@ impl Steps<'_> {
 
     /// Appends an element like `like`, without its children and perhaps without some attributes.
     fn add(&mut self, parent: ElementId, like: ElementId) -> Option<ElementId> {
-        let (tag, all) = (self.new.name(like), given(self.new, like));
+        let tag = self.new.name(like);
+        let all = given(self.new, like);
         let element = self.work.add_element(parent, tag, &all).ok()?;
         let place = ElementPath::of(&self.work, element);
-        let (tags, name) = (place.tags(), self.new.attribute(like, "name").unwrap_or_default());
+        let tags = place.tags();
+        let name = self.new.attribute(like, "name").unwrap_or_default();
         let (named, rest): (Pairs, Pairs) = all.iter().cloned().partition(|(key, _)| key == "name");
         let mut written = all.clone();
         match tags[..] {
@@ -294,7 +299,8 @@ fn given(document: &Document, element: ElementId) -> Pairs {
 
 /// What identifies an element among its siblings.
 fn key(document: &Document, element: ElementId) -> (String, String) {
-    let (tag, attribute) = (document.name(element), |name: &str| document.attribute(element, name));
+    let tag = document.name(element);
+    let attribute = |name: &str| document.attribute(element, name);
     let name = attribute("ref").or_else(|| mapping::primary_value(tag, attribute)).or(attribute("name"));
     (tag.to_owned(), name.unwrap_or_default().to_owned())
 }

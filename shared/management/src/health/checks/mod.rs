@@ -171,7 +171,8 @@ pub fn evaluate(facts: &Facts) -> Vec<Finding> {
 
 /// A finding without its severity and texts.
 fn about(check: Check, node: &NodeName, subject: &str) -> impl Fn(Severity, Sentence, Sentence) -> Finding {
-    let (node, subject) = (Some(node.clone()), subject.to_owned());
+    let node = Some(node.clone());
+    let subject = subject.to_owned();
     move |severity, text, remedy| Finding {
         check,
         node: node.clone(),
@@ -299,7 +300,8 @@ fn right_clock(nodes: &[NodeFacts]) -> i64 {
     let seen = nodes.iter().filter_map(|node| node.health.as_ref().ok()).map(|(_, clock)| clock.ahead_ms);
     let mut clocks: Vec<i64> = seen.chain([0]).collect();
     clocks.sort_unstable();
-    let (low, high) = (clocks[(clocks.len() - 1) / 2], clocks[clocks.len() / 2]);
+    let low = clocks[(clocks.len() - 1) / 2];
+    let high = clocks[clocks.len() / 2];
     if low.abs() <= high.abs() { low } else { high }
 }
 
@@ -361,7 +363,8 @@ fn check_disk(node: &NodeName, disk: &FileSystem) -> Option<Finding> {
         free if is_full && free < DISK_LOW_BYTES => Severity::Warning,
         _ => return None,
     };
-    let (free, size) = (megabytes(disk.free_bytes), megabytes(disk.size_bytes));
+    let free = megabytes(disk.free_bytes);
+    let size = megabytes(disk.size_bytes);
     Some(tell(
         severity,
         sentence!("{paths} on {node} has {free} of {size} free", paths, node, free, size),
@@ -404,7 +407,8 @@ fn check_certificates(facts: &Facts) -> Vec<Finding> {
                 findings.push(unknown(Check::Certificate, node, "ricci did not report its certificate"));
             }
             Ok((health, _)) => findings.extend(health.certificates.iter().filter_map(|certificate| {
-                let (file, when) = (&certificate.file, expiry(certificate.ends_at_ms, facts.now_ms)?);
+                let file = &certificate.file;
+                let when = expiry(certificate.ends_at_ms, facts.now_ms)?;
                 // luci compares fingerprints and continues to accept it.
                 Some(about(Check::Certificate, node, file)(
                     Severity::Warning,

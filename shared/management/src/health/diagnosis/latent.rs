@@ -227,7 +227,9 @@ fn mtus(known: &[(NodeName, &NodeFacts)]) -> Vec<Cause> {
         let near = || all.iter().filter(|(_, other)| other.subnet == own.subnet);
         let count = |mtu: u32| near().filter(|(_, other)| other.mtu == mtu).count();
         let (other, usual) = near().min_by_key(|(_, it)| (Reverse(count(it.mtu)), it.mtu))?;
-        let (interface, mtu, expected) = (&own.name, own.mtu, usual.mtu);
+        let interface = &own.name;
+        let mtu = own.mtu;
+        let expected = usual.mtu;
         let problem = sentence!(
             "{interface} of {node} has the MTU {mtu}, but {other} in the same subnet has {expected}, so large packets get lost.",
             interface,

@@ -14,7 +14,8 @@ const LINK_MARGIN_MS: u64 = 2000;
 
 /// The causes of this node, of the others, and of missing votes.
 pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
-    let (local, facts) = (cluster.local(), &cluster.facts.local);
+    let local = cluster.local();
+    let facts = &cluster.facts.local;
     let own = Machine { cluster, node: local, facts }.cause();
     let runs = own.is_none() || facts.working().is_some();
     let mut causes: Vec<Cause> = own.into_iter().collect();
@@ -40,7 +41,8 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
             causes.push(waiting(local, &silent, ring.votes));
         }
         Some(ring) if causes.is_empty() => {
-            let (votes, needed) = (ring.votes, ring.votes_needed);
+            let votes = ring.votes;
+            let needed = ring.votes_needed;
             let problem = sentence!("The cluster has no quorum: it has {votes} of {needed} votes.", votes, needed);
             let advice =
                 sentence!("Start more nodes. If all nodes are online, correct expected_votes in cluster.conf.");
@@ -79,7 +81,8 @@ fn is_reached(facts: &NodeFacts, node: &NodeName) -> bool {
 }
 
 fn without_facts(cluster: &Cluster<'_>, node: &NodeName, peer: &Peer) -> Option<Cause> {
-    let (local, facts) = (cluster.local(), &cluster.facts.local);
+    let local = cluster.local();
+    let facts = &cluster.facts.local;
     let state = facts.status.as_ref().and_then(|status| status.node(node)).map(|node| node.member);
     let runs = is_online(facts, node) && state.is_some_and(|state| state != Membership::Absent);
     let sync = sync_command(local, node, runs);
@@ -106,7 +109,8 @@ fn without_facts(cluster: &Cluster<'_>, node: &NodeName, peer: &Peer) -> Option<
 
 /// The local firewall is the cause only if it lets no node in.
 fn filtered(cluster: &Cluster<'_>, node: &NodeName) -> Cause {
-    let (local, facts) = (cluster.local(), &cluster.facts.local);
+    let local = cluster.local();
+    let facts = &cluster.facts.local;
     let problem = sentence!("{node} is up, but neither its corosync nor its ricci can be reached.", node);
     let is_alone = facts.ring.as_ref().is_some_and(|ring| ring.members.len() == 1);
     if let Some((firewall, outline)) =
@@ -125,7 +129,8 @@ fn opening(cause: Cause, node: &NodeName, firewall: &Firewall, port: u32) -> Cau
 
 /// Both nodes are in order by themselves.
 fn between(cluster: &Cluster<'_>, node: &NodeName, theirs: &NodeFacts) -> Option<Cause> {
-    let (local, facts) = (cluster.local(), &cluster.facts.local);
+    let local = cluster.local();
+    let facts = &cluster.facts.local;
     if is_online(facts, node) {
         return (facts.working().is_some() && theirs.working().is_none()).then(|| joining(cluster, node, theirs));
     }
@@ -169,7 +174,8 @@ fn between(cluster: &Cluster<'_>, node: &NodeName, theirs: &NodeFacts) -> Option
 /// corosync cannot change the address of a link while it runs.
 fn address_changed(node: &NodeName, facts: &NodeFacts) -> Option<Cause> {
     let (other, old, new) = facts.addresses.iter().find_map(|it| {
-        let (old, new) = (it.known.as_ref()?, it.resolved.iter().find(|address| !address.starts_with("127."))?);
+        let old = it.known.as_ref()?;
+        let new = it.resolved.iter().find(|address| !address.starts_with("127."))?;
         (!it.resolved.contains(old)).then_some((&it.node, old, new))
     })?;
     let problem = sentence!(
@@ -189,7 +195,8 @@ fn address_changed(node: &NodeName, facts: &NodeFacts) -> Option<Cause> {
 
 /// Opens the ports of the heartbeats, of both links and of ricci.
 fn open_ports(firewall: &Firewall, port: u32) -> String {
-    let (first, last) = (port.saturating_sub(1), port + 1);
+    let first = port.saturating_sub(1);
+    let last = port + 1;
     match firewall {
         Firewall::Firewalld => {
             let add = format!("firewall-cmd --add-service=ricci --add-port={first}-{last}/udp");
@@ -225,7 +232,8 @@ fn joining(cluster: &Cluster<'_>, node: &NodeName, facts: &NodeFacts) -> Cause {
         return Cause::of_node("must-reboot", node, problem).run_on(node, "systemctl reboot".to_owned());
     }
     if theirs.release != facts.release {
-        let (version, expected) = (&facts.release, &theirs.release);
+        let version = &facts.release;
+        let expected = &theirs.release;
         let problem = sentence!(
             "{node} has not joined yet. It runs version {version}, and {other} runs {expected}.",
             node,

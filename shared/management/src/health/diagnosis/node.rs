@@ -48,13 +48,15 @@ impl Machine<'_> {
     }
 
     fn other_manager(&self) -> Option<Cause> {
-        let (node, OtherManager { name, unit }) = (self.node, self.facts.other_manager.as_ref()?);
+        let node = self.node;
+        let OtherManager { name, unit } = self.facts.other_manager.as_ref()?;
         let problem = sentence!("{name} runs on {node}, and a node can have only one cluster manager.", name, node);
         Some(self.then_start(self.found("other-manager", problem), &format!("systemctl disable --now {}", word(unit))))
     }
 
     fn masked(&self) -> Option<Cause> {
-        let (node, units) = (self.node, &self.facts.units);
+        let node = self.node;
+        let units = &self.facts.units;
         let all = [("corosync", &units.corosync), ("rgmanager", &units.rgmanager)];
         let (unit, _) = all.into_iter().find(|(_, state)| **state == Unit::Masked)?;
         let cause = self.found("unit-masked", sentence!("The unit {unit} is masked on {node}.", unit, node));
@@ -62,8 +64,10 @@ impl Machine<'_> {
     }
 
     fn disk(&self) -> Option<Cause> {
-        let (node, disk) = (self.node, self.facts.unwritable.as_ref()?);
-        let (folder, mount) = (&disk.folder, word(&disk.mount_point));
+        let node = self.node;
+        let disk = self.facts.unwritable.as_ref()?;
+        let folder = &disk.folder;
+        let mount = word(&disk.mount_point);
         if disk.full {
             let problem = sentence!("{node} cannot write to {folder}: the file system is full.", node, folder);
             let cause =
@@ -103,7 +107,8 @@ impl Machine<'_> {
     }
 
     fn secrets(&self) -> Option<Cause> {
-        let (node, name) = (self.node, self.facts.secrets_missing.first()?);
+        let node = self.node;
+        let name = self.facts.secrets_missing.first()?;
         let problem = sentence!("{node} lacks the password {name} that cluster.conf refers to.", node, name);
         let cause = self.found("secret-missing", problem);
         let has_all = |facts: &NodeFacts| facts.outline().is_some() && facts.secrets_missing.is_empty();
@@ -131,11 +136,13 @@ impl Machine<'_> {
 
     /// Other differences do not keep a node from joining, and it then receives the current version.
     fn other_conf(&self) -> Option<Cause> {
-        let (node, own) = (self.node, self.facts.outline()?);
+        let node = self.node;
+        let own = self.facts.outline()?;
         let (other, theirs) = self.cluster.reference().and_then(|(name, facts)| Some((name, facts.outline()?)))?;
         let id_in = |outline: &Outline| outline.nodes.iter().find(|it| it.name == *node).map(|it| it.id);
         let cause = if own.cluster != theirs.cluster {
-            let (cluster, expected) = (&own.cluster, &theirs.cluster);
+            let cluster = &own.cluster;
+            let expected = &theirs.cluster;
             let problem = sentence!(
                 "cluster.conf on {node} is for the cluster {cluster}, but {other} belongs to {expected}.",
                 node,
@@ -149,12 +156,14 @@ impl Machine<'_> {
         } else if let (Some(id), Some(expected)) = (id_in(own), id_in(theirs))
             && id != expected
         {
-            let (id, expected) = (id.0, expected.0);
+            let id = id.0;
+            let expected = expected.0;
             let problem =
                 sentence!("{node} uses the node ID {id}, but {other} expects {expected}.", node, id, other, expected);
             self.found("node-id-differs", problem)
         } else if own.nodes != theirs.nodes || own.port != theirs.port {
-            let (version, expected) = (own.version, theirs.version);
+            let version = own.version;
+            let expected = theirs.version;
             let problem = sentence!(
                 "cluster.conf on {node} (version {version}) has other nodes or ports than on {other} (version {expected}).",
                 node,
@@ -171,9 +180,11 @@ impl Machine<'_> {
 
     /// A clone keeps the line of its original in /etc/hosts. A node's own name may be there; rgmanager copes with that.
     fn loopback(&self) -> Option<Cause> {
-        let (node, own) = (self.node, self.facts.own()?);
+        let node = self.node;
+        let own = self.facts.own()?;
         let other = self.facts.addresses.iter().find(|it| it.node != own.node && it.is_only_loopback())?;
-        let (name, address) = (&other.node, other.resolved.first()?);
+        let name = &other.node;
+        let address = other.resolved.first()?;
         let problem =
             sentence!("On {node}, the name {name} resolves to the loopback address {address}.", node, name, address);
         let restart = if self.facts.working().is_some() { String::new() } else { format!(" && {RESTART}") };
@@ -188,7 +199,8 @@ impl Machine<'_> {
     }
 
     fn names(&self) -> Option<Cause> {
-        let (node, facts) = (self.node, self.facts);
+        let node = self.node;
+        let facts = self.facts;
         let correct = sentence!("Correct /etc/hosts, DNS or the network settings, then run on {node}:", node);
         if let Some(unknown) = facts.addresses.iter().find(|it| it.resolved.is_empty() && it.known.is_none()) {
             let problem = sentence!("{node} cannot resolve the node name {name}.", node, name = unknown.node);
@@ -199,7 +211,8 @@ impl Machine<'_> {
             return None;
         }
         if facts.addresses.iter().any(|it| it.local) {
-            let (hostname, other) = (&facts.hostname, &own.node);
+            let hostname = &facts.hostname;
+            let other = &own.node;
             let problem = sentence!(
                 "The host name of {node} is {hostname}, so corosync takes it for {other}.",
                 node,
@@ -215,7 +228,9 @@ impl Machine<'_> {
     }
 
     fn other_corosync(&self) -> Option<Cause> {
-        let (node, ring, outline) = (self.node, self.facts.ring.as_ref()?, self.facts.outline()?);
+        let node = self.node;
+        let ring = self.facts.ring.as_ref()?;
+        let outline = self.facts.outline()?;
         if ring.packaged {
             let problem = sentence!("corosync on {node} still runs with the configuration of its package.", node);
             return Some(self.found("corosync-stock", problem).run_on(node, START.to_owned()));
@@ -256,7 +271,8 @@ impl Machine<'_> {
     }
 
     fn daemons(&self) -> Option<Cause> {
-        let (node, facts) = (self.node, self.facts);
+        let node = self.node;
+        let facts = self.facts;
         let persists = sentence!("If this does not change within a minute, run on {node}:", node);
         let (program, unit) = match (&facts.ring, &facts.status) {
             (None, _) => ("corosync", &facts.units.corosync),

@@ -112,7 +112,8 @@ impl Services<'_> {
     }
 
     fn cause(&self, status: &ServiceStatus, depth: usize) -> Option<Cause> {
-        let (service, name) = (&status.name, word(&status.name));
+        let service = &status.name;
+        let name = word(&status.name);
         let found =
             |code: &str, problem: Sentence| Cause { service: Some(service.clone()), ..Cause::new(code, problem) };
         let unlock = if self.status.locked { "clusvcadm -u && " } else { "" };
@@ -238,7 +239,8 @@ impl Services<'_> {
         let is_absent =
             |node: &&NodeExplanation| node.tests.iter().any(|it| matches!(it, Test::Member { member: false, .. }));
         let absent = allowed().filter(is_absent).find_map(|node| {
-            let (node, cause) = (&node.node, self.of_node(&node.node)?);
+            let cause = self.of_node(&node.node)?;
+            let node = &node.node;
             let problem = sentence!("{service} needs {node}. {cause}", service, node, cause = cause.problem);
             Some(Cause { problem: problem.into(), ..cause.clone() })
         });

@@ -114,7 +114,8 @@ impl NewApplication {
         let is_given = |own: &&String| parse_address(own) == parse_address(given);
         if let Some(service) = self.joined(conf) {
             let own = values(service, "address").find(|own| given.is_empty() || is_given(own));
-            let (probe, typed) = (services::probe_port::port(&service.tree), bare(&self.probe_port));
+            let probe = services::probe_port::port(&service.tree);
+            let typed = bare(&self.probe_port);
             if !typed.is_empty() && probe.is_none_or(|port| port.to_string() != typed) {
                 return Err(invalid("probe_port", shares_all(service)));
             }

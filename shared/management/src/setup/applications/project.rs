@@ -188,7 +188,8 @@ fn read_place(volume: &Value) -> VolumeLocation {
 }
 
 fn read_restart(service: &Value) -> Restart {
-    let (policy, short) = (&service["deploy"]["restart_policy"], text(&service["restart"]));
+    let policy = &service["deploy"]["restart_policy"];
+    let short = text(&service["restart"]);
     let (word, count) = short.split_once(':').unwrap_or((&short, ""));
     match policy["condition"].as_str().unwrap_or(word) {
         "always" | "unless-stopped" | "any" => Restart::Always,
@@ -252,7 +253,8 @@ fn read_part(
         read_only: it["read_only"] == true,
     };
     let device = |it: &Value| text(it.get("source").unwrap_or(it)).split(':').next().unwrap_or_default().to_owned();
-    let (restart, image) = (read_restart(service), image_of(&text(&config["name"]), name, service));
+    let restart = read_restart(service);
+    let image = image_of(&text(&config["name"]), name, service);
     let mounted = list(&service["volumes"]).filter(|it| it["type"] == "image").map(|it| text(&it["source"]));
     let further = list(&service["pre_start"]).map(|hook| text(&hook["image"])).chain(mounted);
     let required = entries(&service["depends_on"]).filter(|(_, it)| it["required"] != false);
@@ -285,7 +287,8 @@ fn read_part(
 impl Project {
     /// Ignores what it does not know.
     pub fn read(config: &Value) -> Self {
-        let (name, services) = (text(&config["name"]), || entries(&config["services"]));
+        let name = text(&config["name"]);
+        let services = || entries(&config["services"]);
         let dependencies = services().flat_map(|(_, service)| entries(&service["depends_on"]));
         let awaited = dependencies.filter(|(_, it)| it["condition"] == "service_completed_successfully");
         let awaited: BTreeSet<&String> = awaited.map(|(name, _)| name).collect();
@@ -345,7 +348,8 @@ impl Project {
 
     /// `SERVICE:PATH` of the writable mounts that have another source in `next`, or none.
     pub fn changed_mounts(&self, next: &Self) -> Vec<String> {
-        let (before, after) = (self.data_sources(), next.data_sources());
+        let before = self.data_sources();
+        let after = next.data_sources();
         before.into_iter().filter(|(mount, source)| after.get(mount) != Some(source)).map(|(mount, _)| mount).collect()
     }
 
@@ -436,7 +440,8 @@ fn pin_further_images(project: &str, (name, service): (&str, &mut Value), images
 /// The project as the cluster runs it: Docker restarts nothing, and nothing is pulled or built. `images`: by service.
 /// `volumes` exist already, under their `name`.
 pub fn managed(mut config: Value, images: &BTreeMap<String, String>, volumes: &[ManagedVolume]) -> Value {
-    let (project, names) = (text(&config["name"]), entries(&config["services"]).map(|it| it.0.clone()).collect());
+    let project = text(&config["name"]);
+    let names = entries(&config["services"]).map(|it| it.0.clone()).collect();
     for (name, service) in object(&mut config, "services").into_iter().flatten() {
         make_readable(service, &names);
         pin_further_images(&project, (name, service), images);

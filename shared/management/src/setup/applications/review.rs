@@ -327,7 +327,8 @@ fn of_project(wanted: &ApplicationSpec, found: &InspectedProject, node: &NodeNam
         )
     }));
     if found.volume_bytes > found.free_bytes {
-        let (free, size) = (size_text(found.free_bytes), size_text(found.volume_bytes));
+        let free = size_text(found.free_bytes);
+        let size = size_text(found.volume_bytes);
         findings.push(error(
             sentence!("{node} has {free} free, but a copy needs {size}", node, free, size),
             sentence!("Free or add space for {directory}.", directory),
@@ -341,7 +342,8 @@ fn of_path(
     &PathUse { path, by, is_written, is_device }: &PathUse<'_>,
     hosts: &BTreeMap<NodeName, HostFacts>,
 ) -> Option<Finding> {
-    let (directory, has) = (wanted.folder(), |list: &[String]| list.iter().any(|it| it == path));
+    let directory = wanted.folder();
+    let has = |list: &[String]| list.iter().any(|it| it == path);
     let is_local = wanted.local.iter().any(|local| Path::new(path).starts_with(local));
     let is_system = OF_THE_NODE.iter().any(|tree| Path::new(path).starts_with(tree));
     let is_shared = hosts.values().all(|facts| has(&facts.shared_paths));
@@ -436,7 +438,8 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
 }
 
 fn of_port(wanted: &ApplicationSpec, part: &ComposeService, port: &Port) -> Option<Finding> {
-    let (by, service) = (&part.name, wanted.query.address);
+    let by = &part.name;
+    let service = wanted.query.address;
     let address = port.address.filter(|address| *address != service)?;
     if address.is_loopback() {
         return Some(warning(
@@ -467,7 +470,8 @@ fn of_host(
     facts: &HostFacts,
     is_source: bool,
 ) -> Vec<Finding> {
-    let (address, directory) = (wanted.query.address, &wanted.query.directory);
+    let address = wanted.query.address;
+    let directory = &wanted.query.directory;
     let mut findings = Vec::new();
     if !facts.is_attached && !wanted.address.is_empty() {
         let text = sentence!("{address} is in no network of {nodes}", address, nodes = node);

@@ -25,7 +25,8 @@ fn reach(
     is_root: impl Fn(&ComposeService) -> bool,
     edges: impl Fn(&ComposeService) -> Vec<&String>,
 ) -> Names {
-    let (mut open, mut found) = (Vec::from_iter(project.parts.iter().filter(|part| is_root(part))), Names::new());
+    let mut open = Vec::from_iter(project.parts.iter().filter(|part| is_root(part)));
+    let mut found = Names::new();
     while let Some(part) = open.pop() {
         if found.insert(part.name.clone()) {
             open.extend(edges(part).into_iter().filter_map(|name| project.part(name)));
@@ -42,10 +43,8 @@ pub fn with_dependencies(project: &Project, is_root: impl Fn(&ComposeService) ->
 /// profile, `usual` those that Compose starts without options. If nothing runs, those count as running.
 pub fn follow(application: &mut Application, all: &Project, usual: &Project, seen: &BTreeMap<String, Activity>) {
     let is = |part: &ComposeService, activity| seen.get(&part.name) == Some(&activity);
-    let (is_usual, is_up) = (
-        |part: &ComposeService| usual.part(&part.name).is_some(),
-        all.parts.iter().any(|part| is(part, Activity::Runs)),
-    );
+    let is_usual = |part: &ComposeService| usual.part(&part.name).is_some();
+    let is_up = all.parts.iter().any(|part| is(part, Activity::Runs));
     let started = with_dependencies(all, |part| match is_up {
         true => is(part, Activity::Runs),
         false => is_usual(part) || (seen.contains_key(&part.name) && !part.may_end),

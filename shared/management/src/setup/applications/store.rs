@@ -54,11 +54,13 @@ pub fn beside_projects(service: &Service, directory: &str) -> String {
 }
 
 pub fn exposed_text(application: &Application) -> Sentence {
-    let (name, path) = (&application.project, application.without_store().data_folder());
+    let name = &application.project;
+    let path = application.without_store().data_folder();
     sentence!("A deployment can delete the volumes of {name}, because they are in {path}", name, path)
 }
 
 pub fn backup_text(application: &Application) -> Option<Sentence> {
-    let (store, directory) = (application.store_path()?, &application.directory);
+    let store = application.store_path()?;
+    let directory = &application.directory;
     Some(sentence!("Add {store} to your backups; a copy of {directory} will not have the volumes", store, directory))
 }

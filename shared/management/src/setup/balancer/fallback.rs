@@ -9,7 +9,8 @@ pub fn page_addresses(config: &str) -> Vec<SocketAddr> {
     let director = parse(config);
     let is_local = |fallback: &str| {
         let mut words = fallback.split_whitespace();
-        let (address, method) = (words.next().unwrap_or_default(), words.next().unwrap_or("gate"));
+        let address = words.next().unwrap_or_default();
+        let method = words.next().unwrap_or("gate");
         let host = address.parse::<SocketAddr>().map(|address| address.ip()).or_else(|_| address.parse::<IpAddr>());
         // Only `gate` leaves the connection to this node; the kernel does not translate to a loopback address.
         method == "gate"

@@ -162,8 +162,10 @@ fn range(hosts: &str) -> Option<Vec<IpAddr>> {
     let Some((first, last)) = hosts.split_once("->") else {
         return Some(vec![hosts.trim_start_matches('[').trim_end_matches(']').parse().ok()?]);
     };
-    let (first, last): (Ipv4Addr, Ipv4Addr) = (first.parse().ok()?, last.parse().ok()?);
-    let (first, last) = (u32::from(first), u32::from(last));
+    let first: Ipv4Addr = first.parse().ok()?;
+    let last: Ipv4Addr = last.parse().ok()?;
+    let first = u32::from(first);
+    let last = u32::from(last);
     Some((first..=last.min(first.saturating_add(RANGE_MAX))).map(|host| Ipv4Addr::from(host).into()).collect())
 }
 

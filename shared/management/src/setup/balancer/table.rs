@@ -16,7 +16,9 @@ pub fn read_table(text: &str) -> KernelTable {
             ["->", address, _, weight, active, inactive] => {
                 if let (Some(service), Some(address)) = (services.last_mut(), socket_address(address)) {
                     let number = |word: &str| word.parse().unwrap_or_default();
-                    let (weight, active, inactive) = (number(weight), number(active), number(inactive));
+                    let weight = number(weight);
+                    let active = number(active);
+                    let inactive = number(inactive);
                     service.servers.push(KernelServer { address, weight, active, inactive });
                 }
             }

@@ -72,7 +72,8 @@ pub fn trial_results(config: &str, reports: impl Fn(usize) -> String) -> Vec<Tes
             for (address, _) in addresses(service, server, None) {
                 let found = report.lines().rev().find(|line| line.contains(&as_reported(&address)));
                 let (responds, reason) = found.and_then(result).unzip();
-                let (service, reason) = (service.address.clone(), reason.unwrap_or_default());
+                let service = service.address.clone();
+                let reason = reason.unwrap_or_default();
                 results.push(TestedServer { service, address, responds, reason });
             }
         }

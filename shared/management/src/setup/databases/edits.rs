@@ -37,13 +37,15 @@ pub(super) fn attributes(pairs: &[(&str, &str)]) -> Attributes {
 }
 
 pub(super) fn element(kind: &str, pairs: &[(&str, &str)]) -> ResourceSpec {
-    let (kind, attributes) = (kind.to_owned(), attributes(pairs));
+    let kind = kind.to_owned();
+    let attributes = attributes(pairs);
     ResourceSpec { kind, reference: None, attributes, actions: Vec::new(), children: Vec::new() }
 }
 
 /// The service that holds the second address of a database.
 pub(super) fn reader(service: &ServiceSpec, address: &str) -> ServiceSpec {
-    let (name, domain) = (service.name.bare(), service.attributes.get("domain").map_or("", String::as_str));
+    let name = service.name.bare();
+    let domain = service.attributes.get("domain").map_or("", String::as_str);
     ServiceSpec {
         name: ServiceName::parse(&format!("{name}-read")),
         attributes: attributes(&[("domain", domain), ("needs", name), ("recovery", "relocate")]),
@@ -64,7 +66,8 @@ pub fn read_services<'a>(conf: &'a Conf, name: &'a ServiceName) -> impl Iterator
 
 /// A new failover domain for the copies.
 pub(super) fn own_domain(conf: &Conf, database: &str, nodes: &[NodeName]) -> DomainSpec {
-    let (mut name, mut number) = (DomainName::from(format!("{database}-copies")), 1);
+    let mut name = DomainName::from(format!("{database}-copies"));
+    let mut number = 1;
     while conf.domain(&name).is_some() {
         number += 1;
         name = DomainName::from(format!("{database}-copies-{number}"));
@@ -117,7 +120,8 @@ fn read_value(text: &str) -> Option<String> {
     let Some(quoted) = text.strip_prefix('\'') else {
         return Some(text.split('#').next().unwrap_or_default().trim_end().to_owned());
     };
-    let (mut value, mut rest) = (String::new(), quoted);
+    let mut value = String::new();
+    let mut rest = quoted;
     loop {
         let (part, after) = rest.split_once('\'')?;
         value.push_str(part);
@@ -240,7 +244,8 @@ pub fn remove_copy(
     primary: Option<&NodeName>,
 ) -> Result<Vec<Edit>, Invalid> {
     let (service, ..) = find(conf, name)?;
-    let (node, name) = (one_node(conf, node)?, name.bare());
+    let node = one_node(conf, node)?;
+    let name = name.bare();
     if !conf.copy_nodes(service).any(|one| one.name == node) {
         return Err(invalid("node", sentence!("{node} has no copy of {name}", node, name)));
     }

@@ -27,7 +27,9 @@ pub(super) fn hosts(reports: &[Report]) -> Vec<Host<'_>> {
 
 /// Whether the nodes respond and have the same server.
 pub(super) fn of_servers(offer: &Offer, reports: &[Report]) -> Vec<Finding> {
-    let (mut findings, program, hosts) = (Vec::new(), offer.kind.title(), hosts(reports));
+    let mut findings = Vec::new();
+    let program = offer.kind.title();
+    let hosts = hosts(reports);
     for Report { node, facts } in reports {
         if let Err(why) = facts {
             findings.push(unchecked(node, why));
@@ -70,7 +72,8 @@ pub(super) fn of_servers(offer: &Offer, reports: &[Report]) -> Vec<Finding> {
 
 /// Whether nodes that have no copy yet can run one.
 pub(super) fn of_new_nodes(conf: &Conf, reports: &[Report]) -> Vec<Finding> {
-    let (mut findings, hosts) = (Vec::new(), hosts(reports));
+    let mut findings = Vec::new();
+    let hosts = hosts(reports);
     for &host in &hosts {
         findings.extend(conf.services.iter().find_map(|service| rival(conf, service, host)));
     }
@@ -140,7 +143,8 @@ pub(super) fn of_equipment((source, theirs): Host<'_>, (node, own): Host<'_>) ->
 
 /// Whether a node has room for a copy of `bytes`, and whether its own data may be set aside.
 pub(super) fn of_target((node, installed): Host<'_>, bytes: u64, may_replace: bool) -> Vec<Finding> {
-    let (directory, free) = (&installed.directory, size_text(installed.free_bytes));
+    let directory = &installed.directory;
+    let free = size_text(installed.free_bytes);
     let needed = bytes.saturating_add(RESERVE_BYTES);
     let mut findings = Vec::new();
     if installed.has_data() && !may_replace {

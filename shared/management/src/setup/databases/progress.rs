@@ -75,7 +75,8 @@ impl CopyWait {
         if text == self.shown {
             return Progress::Unchanged;
         }
-        (self.shown, self.changed) = (text.clone(), now);
+        self.shown = text.clone();
+        self.changed = now;
         Progress::Changed(text)
     }
 }

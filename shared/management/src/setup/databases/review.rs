@@ -52,12 +52,14 @@ pub struct CopyPlan {
 impl Review {
     /// Checks the nodes that receive the data of `source`, and lists what happens to them.
     fn add_targets(&mut self, source: Host<'_>, targets: &[Host<'_>], replace: &[NodeName]) {
-        let (node, bytes) = (source.0, source.1.bytes);
+        let node = source.0;
+        let bytes = source.1.bytes;
         for &(target, installed) in targets {
             self.findings.extend(findings::of_target((target, installed), bytes, replace.contains(target)));
             self.findings.extend(findings::of_equipment(source, (target, installed)));
             if installed.has_data() {
-                let (directory, size) = (&installed.directory, size_text(installed.bytes));
+                let directory = &installed.directory;
+                let size = size_text(installed.bytes);
                 self.change(sentence!("Rename and keep {directory} on {target} ({size})", directory, target, size));
                 self.other_data.push(target.clone());
             }
@@ -155,7 +157,8 @@ pub fn review_database(
     let mut review = Review { findings, ..Review::default() };
     let Some((first, installed)) = source else { return (review, None) };
     review.add_units(&hosts);
-    let (directory, size) = (&installed.directory, size_text(installed.bytes));
+    let directory = &installed.directory;
+    let size = size_text(installed.bytes);
     review.change(match installed.has_data() {
         true => {
             sentence!("Restart the server on {first} with its data in {directory} ({size})", first, directory, size)
@@ -202,7 +205,8 @@ pub fn review_database(
 fn service(wanted: &NewDatabaseSpec, (source, installed): Host<'_>, account: &Account, clients: &str) -> ServiceSpec {
     let Offer { kind, check, has_user, .. } = *wanted.offer;
     let port = if installed.port == kind.port() { String::new() } else { installed.port.to_string() };
-    let (user, password) = (if has_user { account.user.as_str() } else { "" }, sealed::reference(&account.secret));
+    let user = if has_user { account.user.as_str() } else { "" };
+    let password = sealed::reference(&account.secret);
     let own = [
         ("name", wanted.name.as_str()),
         ("type", kind.name()),

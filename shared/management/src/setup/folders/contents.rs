@@ -79,7 +79,8 @@ impl Contents {
         }
         let id = bytes(0x68, 16).iter().map(|byte| format!("{byte:02x}")).collect();
         let found = Self { state: DataState::Served, id, last_mount: (number(0x2C, 4), number(0x34, 2)) };
-        let (label, mounted_on) = (text(0x78, 16), text(0x88, 64));
+        let label = text(0x78, 16);
+        let mounted_on = text(0x88, 64);
         // e2fsck sets the number of mounts back.
         let was_mounted_once = found.last_mount.1 == 1 && number(0x40, 4) == number(0x108, 4);
         let state = if number(0x3A, 2) & HAS_ERRORS != 0 {

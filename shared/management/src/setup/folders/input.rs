@@ -162,7 +162,8 @@ impl NewFolder {
             [node] if pair.contains(node) => Some(node.clone()),
             _ => return Err(invalid("source", sentence!("choose one of the nodes that get a copy"))),
         };
-        let (spaces, erase) = (self.spaces(conf, &pair)?, items(&self.erase).map(str::to_owned).collect());
+        let spaces = self.spaces(conf, &pair)?;
+        let erase = items(&self.erase).map(str::to_owned).collect();
         Ok(FolderSpec {
             name,
             mountpoint,

@@ -116,7 +116,8 @@ pub fn review_folder(
     let mut findings = [check_hostnames(&known), check_mount_point(conf, mountpoint, &wanted.service)].concat();
     let source = survey.source(wanted, owner);
     findings.extend(of_source(wanted, owner, source));
-    let (mut spaces, mut changes) = (BTreeMap::new(), Vec::new());
+    let mut spaces = BTreeMap::new();
+    let mut changes = Vec::new();
     for node in &wanted.nodes {
         let chosen = survey.of(node).and_then(|(storage, facts)| {
             if let Some(backing) = &facts.backing {
@@ -145,7 +146,8 @@ pub fn review_folder(
     }
     let definition = Definition::on(name, wanted.nodes.iter(), &known, |node, _| Some(spaces.get(node)?.device(name)));
     changes.extend(definition.as_ref().map(|Definition { hosts: [one, other], port, .. }| {
-        let (first, second) = (one.address, other.address);
+let first = one.address;
+let second = other.address;
         sentence!("Replicate between {first} and {second} on TCP port {port}. If only that connection fails, the standby is fenced", first, second, port)
     }));
     let review = sorted(findings, changes);
@@ -167,7 +169,8 @@ pub fn review_existing(
     survey: &Survey,
     owner: Option<&NodeName>,
 ) -> Option<(Review, ExistingFolder)> {
-    let (FolderSpec { name, mountpoint, .. }, copies) = (wanted, survey.copies(&wanted.name));
+    let FolderSpec { name, mountpoint, .. } = wanted;
+    let copies = survey.copies(&wanted.name);
     let [(best, backing, condition), _] = copies[..] else { return None };
     let contents = &survey.data(best).filter(|_| backing.mountpoint == *mountpoint)?.contents;
     let is_only_copy = contents.state.has_files() && wanted.nodes.iter().all(|node| survey.bytes(node) == 0);
@@ -265,7 +268,8 @@ fn not_a_folder(name: &str) -> Review {
 
 /// `size_mb`: afterwards.
 pub fn review_growth(name: &str, size_mb: u64, survey: &Survey) -> (Review, Nodes) {
-    let (copies, mut findings) = (survey.copies(name), Vec::new());
+    let copies = survey.copies(name);
+    let mut findings = Vec::new();
     if copies.is_empty() {
         return (not_a_folder(name), Vec::new());
     }
@@ -292,7 +296,8 @@ pub fn review_growth(name: &str, size_mb: u64, survey: &Survey) -> (Review, Node
 
 /// `discards`: the administrator has typed the name of the folder, to delete it without a copy.
 pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) -> (Review, Nodes) {
-    let (user, mut copies) = (super::find(conf, name), survey.copies(name));
+    let user = super::find(conf, name);
+    let mut copies = survey.copies(name);
     let has_files = |node| survey.state(node).is_none_or(DataState::has_files);
     let copied_to = |node| survey.data(node).and_then(|data| data.copied_to.as_ref());
     // After the removal of another folder, only the node of the domain has all files of the service.
@@ -304,7 +309,9 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
     let Some(&(node, BackingSpace { mountpoint, size_bytes, .. }, condition)) = copies.first() else {
         return (not_a_folder(name), Vec::new());
     };
-    let (service, mut findings, mut changes) = (user.map(|(it, _)| it.name.bare()), Vec::new(), Vec::new());
+    let service = user.map(|(it, _)| it.name.bare());
+    let mut findings = Vec::new();
+    let mut changes = Vec::new();
     let needs_copy = service.is_some() || (!discards && has_files(node) && copied_to(node).is_none());
     if let Some(mut finding) = unusable(name, node, condition, survey).filter(|_| needs_copy) {
         let discard = sentence!("To delete it without a copy, use: ccs --rmfolder {name} discard={name}", name);
@@ -335,7 +342,8 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
         // The files of a folder that is not mounted cannot be measured.
         let needed = if facts.mounts.is_empty() { *size_bytes } else { facts.bytes };
         if facts.free_bytes < needed {
-            let (free, size) = (size_text(facts.free_bytes), size_text(needed));
+            let free = size_text(facts.free_bytes);
+            let size = size_text(needed);
             let text = sentence!("{node} has {free} free, but a copy needs {size}", node, free, size);
             let remedy = sentence!("Free or add space for {directory}.", directory = mountpoint);
             findings.push(if facts.mounts.is_empty() { warning(text, remedy) } else { error(text, remedy) });

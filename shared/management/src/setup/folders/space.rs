@@ -68,7 +68,8 @@ impl Space {
 
     /// As a change in a review.
     pub(super) fn describe(&self, folder: &str, node: &NodeName, size_mb: u64) -> Sentence {
-        let (size, path) = (size_text(size_mb << 20), self.device(folder));
+        let size = size_text(size_mb << 20);
+        let path = self.device(folder);
         match self {
             Self::Volume { .. } => sentence!("Create the volume {path} with {size} on {node}", path, size, node),
             Self::Disk { id, erase: false } => {
@@ -138,7 +139,8 @@ impl Chooser<'_> {
     }
 
     fn require_room(&self, name: &str, room_bytes: u64) -> Result<(), Sentence> {
-        let (node, free) = (self.node, size_text(room_bytes));
+        let node = self.node;
+        let free = size_text(room_bytes);
         match room_bytes >= self.wanted.size_mb << 20 {
             true => Ok(()),
             false => Err(sentence!("{name} on {node} has room for only {free}", name, node, free)),
@@ -177,7 +179,9 @@ impl Chooser<'_> {
     }
 
     fn on_disk(&self, disk: &Disk) -> Result<Space, Sentence> {
-        let (id, node, group) = (&disk.id, self.node, Space::own_group(&self.wanted.name));
+        let id = &disk.id;
+        let node = self.node;
+        let group = Space::own_group(&self.wanted.name);
         if !disk.users.is_empty() {
             return Err(sentence!(
                 "The disk {id} is in use on {node}: {users}",

@@ -41,7 +41,8 @@ pub fn percent_copied(report: &FolderReport) -> Option<u64> {
 
 /// The progress of a copy, or the size of the primary.
 pub fn detail(report: &FolderReport) -> Option<Text> {
-    let (done, size) = (size_text(report.size_bytes.saturating_sub(report.behind_bytes)), size_text(report.size_bytes));
+    let done = size_text(report.size_bytes.saturating_sub(report.behind_bytes));
+    let size = size_text(report.size_bytes);
     match report.state {
         _ if report.size_bytes == 0 => None,
         FolderState::Copying => Some(sentence!("{done} of {size}", done, size).into()),

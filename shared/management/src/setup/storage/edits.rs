@@ -24,7 +24,8 @@ pub fn edits(plan: &Plan, document: &Document, facts: &[NodeFacts]) -> Result<Ve
         Plan::CreateDrbd(new) => add_drbd(new, document),
         Plan::AddNodes { group, volume } => {
             let conf = view::read(document).0.ok_or(EditError::NotEditable)?;
-            let (name, nodes) = (format!("{group}-{volume}"), nodes_without_mount(&conf, group, volume));
+            let name = format!("{group}-{volume}");
+            let nodes = nodes_without_mount(&conf, group, volume);
             let known = domain_of_copies(&conf, &name).and_then(|domain| DomainSpec::read(document, &domain.name));
             let Some(mut domain) = known.filter(|_| !nodes.is_empty()) else {
                 return Ok(mount_on(nodes, document, &name));
@@ -60,7 +61,8 @@ fn add_sbd(new: &NewSbd, document: &Document, facts: &[NodeFacts]) -> Result<Vec
     let present = conf.nodes.iter().find_map(SbdUse::of_node).map(|used| used.device);
     let mut edits = Vec::new();
     if present.is_none() {
-        let (disks, limit) = (paths.join(","), new.power_timeout_s().to_string());
+        let disks = paths.join(",");
+        let limit = new.power_timeout_s().to_string();
         let attributes = attributes(&[("devices", &disks), ("power_timeout", &limit)]);
         edits.push(Edit::AddFenceDevice { name: sbd::NAME.into(), agent: AGENT.into(), attributes });
     }
@@ -117,7 +119,8 @@ fn add_volume(plan: &Plan, document: &Document) -> Result<Vec<Edit>, EditError> 
     let Plan::CreateVolume { group, volume, file_system, mountpoint, service, .. } = plan else {
         return Ok(Vec::new());
     };
-    let (name, device) = (format!("{group}-{volume}"), format!("/dev/{group}/{volume}"));
+    let name = format!("{group}-{volume}");
+    let device = format!("/dev/{group}/{volume}");
     let mount =
         attributes(&[("name", &name), ("device", &device), ("mountpoint", mountpoint), ("fstype", file_system.name())]);
     match (file_system, service) {

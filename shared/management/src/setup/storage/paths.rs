@@ -21,7 +21,8 @@ pub fn split_portal(portal: &str) -> (&str, u16) {
 impl Session {
     /// Whether the session uses this portal. `None` if that depends on what a host name resolves to.
     pub fn is_at(&self, portal: &str) -> Option<bool> {
-        let ((own, own_port), (host, port)) = (split_portal(&self.portal), split_portal(portal));
+        let (own, own_port) = split_portal(&self.portal);
+        let (host, port) = split_portal(portal);
         match (own.parse::<IpAddr>(), host.parse::<IpAddr>()) {
             _ if own_port != port => Some(false),
             (Ok(own), Ok(address)) => Some(own == address),

@@ -127,7 +127,9 @@ impl SbdDisk {
         };
         let slot = |line: &str| {
             let mut words = line.split('\t');
-            let (number, name, message) = (words.next()?.parse().ok()?, words.next()?, words.next()?);
+            let number = words.next()?.parse().ok()?;
+            let name = words.next()?;
+            let message = words.next()?;
             Some(Slot { number, name: name.to_owned(), message: message.to_owned() })
         };
         Some(Self {

@@ -137,7 +137,9 @@ pub fn stages(plan: &Plan, nodes: &[NodeFacts]) -> Vec<Stage> {
         Plan::LogIn { portal, target, user } => {
             let step = |(place, (name, storage)): (usize, &(&NodeName, &NodeStorage))| {
                 let new_initiator = known[..place].iter().any(|(_, other)| other.initiator == storage.initiator);
-                let (portal, target, user) = (portal.clone(), target.clone(), user.clone());
+                let portal = portal.clone();
+                let target = target.clone();
+                let user = user.clone();
                 ((*name).clone(), Step::LogIn { portal, target, user, new_initiator })
             };
             vec![known.iter().enumerate().map(step).collect()]
@@ -199,7 +201,8 @@ fn set_up_sbd(new: &NewSbd, known: &StorageByNode<'_>) -> Vec<Stage> {
 fn create_drbd(new: &NewDrbd, known: &StorageByNode<'_>) -> Vec<Stage> {
     let Some(definition) = drbd::Definition::new(new, known) else { return Vec::new() };
     let create = new.disks.iter().map(|(node, disk)| {
-        let (definition, erase) = (definition.clone(), new.erase.contains(disk));
+        let definition = definition.clone();
+        let erase = new.erase.contains(disk);
         (node.clone(), Step::CreateDrbd { definition, disk: disk.clone(), erase })
     });
     let format = Step::FormatDrbd { resource: new.resource.clone(), file_system: new.file_system };

@@ -222,7 +222,8 @@ impl Reader<'_> {
                 }
                 time.filter(|time| *time > 0)
             };
-            let (timeout_ms, interval_ms) = (time("timeout"), time("interval"));
+            let timeout_ms = time("timeout");
+            let interval_ms = time("interval");
             actions.push(AgentAction {
                 timeout_ms,
                 interval_ms,

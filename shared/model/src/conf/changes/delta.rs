@@ -113,7 +113,8 @@ struct Marks {
 
 impl Marks {
     fn compare(&mut self, old: &[Resource], new: &[Resource]) {
-        let (earlier, later) = (by_key(old, |resource| &resource.name), by_key(new, |resource| &resource.name));
+        let earlier = by_key(old, |resource| &resource.name);
+        let later = by_key(new, |resource| &resource.name);
         for before in old {
             let after = later.get(&before.name).copied();
             match after.map(|after| (after, run_changes(before, after))) {
@@ -193,7 +194,8 @@ impl Delta {
             .collect();
         let is_gone = |before: &&Service| new.service(&before.name).is_none() && !renames.contains_key(&before.name);
         services.extend(old.services.iter().filter(is_gone).map(removed));
-        let (mut domains, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut domains = Vec::new();
+        let mut seen = BTreeSet::new();
         for domain in new.domains.iter().chain(&old.domains) {
             if seen.insert(&domain.name) && old.domain(&domain.name) != new.domain(&domain.name) {
                 domains.push(domain.name.clone());

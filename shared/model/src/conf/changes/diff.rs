@@ -70,7 +70,8 @@ pub fn diff(old: &Conf, new: &Conf) -> Vec<Change> {
 }
 
 fn diff_rules(changes: &mut Changes, old: &[PlacementRule], new: &[PlacementRule]) {
-    let (count, text) = (changes.0.len(), |rule: &PlacementRule| rule.sentence().text());
+    let count = changes.0.len();
+    let text = |rule: &PlacementRule| rule.sentence().text();
     for (kind, rules, others) in [(ChangeKind::Removed, old, new), (ChangeKind::Added, new, old)] {
         let others = by_key(others, text);
         for rule in rules.iter().filter(|rule| !others.contains_key(&text(rule))) {
@@ -98,7 +99,8 @@ impl Changes {
         subject: impl PlaceholderValue,
         detail: impl PlaceholderValue,
     ) {
-        let (subject, detail) = (subject.part(), detail.part());
+        let subject = subject.part();
+        let detail = detail.part();
         let sentence = match kind {
             ChangeKind::Added => sentence!("{subject} added", subject),
             ChangeKind::Removed => sentence!("{subject} removed", subject),
@@ -189,7 +191,8 @@ impl Changes {
             }
             _ => sentence!("{what} {name}", what, name = name(one)).part(),
         };
-        let (earlier, later) = (by_key(old, &name), by_key(new, &name));
+        let earlier = by_key(old, &name);
+        let later = by_key(new, &name);
         for gone in old.iter().filter(|one| !later.contains_key(&name(one))) {
             self.push(ChangeKind::Removed, subject(gone), "");
         }
@@ -223,13 +226,15 @@ fn diff_cluster(changes: &mut Changes, old: &Conf, new: &Conf) {
     };
     changes.compare("cman", "wait for all", &wait(old), &wait(new));
     diff_stack::diff_stack(changes, old, new);
-    let (before, after) = (&old.totem, &new.totem);
+    let before = &old.totem;
+    let after = &new.totem;
     changes.compare("totem", "token (ms)", &before.token_ms, &after.token_ms);
     changes.compare_option("totem", "consensus (ms)", &before.consensus_ms, &after.consensus_ms);
     changes.compare_option("totem", "join (ms)", &before.join_ms, &after.join_ms);
     let retransmits = (&before.token_retransmits_before_loss, &after.token_retransmits_before_loss);
     changes.compare_option("totem", "token retransmits before loss", retransmits.0, retransmits.1);
-    let (before, after) = (&old.fence_daemon, &new.fence_daemon);
+    let before = &old.fence_daemon;
+    let after = &new.fence_daemon;
     let forever = |delay: Option<u64>| delay.map_or("forever".to_owned(), |delay| format!("{delay} s"));
     let post_join = (forever(before.post_join_delay_s), forever(after.post_join_delay_s));
     changes.compare("fence daemon", "post join delay", &post_join.0, &post_join.1);
@@ -262,7 +267,8 @@ fn diff_node(changes: &mut Changes, subject: &Value, old: &Node, new: &Node) {
     changes.compare_attributes(subject, &before.collect(), &after.collect());
     let names =
         |methods: &[FenceMethod]| methods.iter().map(|method| method.name.as_str()).collect::<Vec<_>>().join(", ");
-    let (before, after) = (names(&old.methods), names(&new.methods));
+    let before = names(&old.methods);
+    let after = names(&new.methods);
     if before != after {
         let text = |names: String| if names.is_empty() { "none".to_owned() } else { names };
         changes.compare(subject, "fence methods", &text(before), &text(after));
@@ -310,7 +316,8 @@ fn diff_domain(changes: &mut Changes, subject: &Value, old: &Domain, new: &Domai
     changes.compare_switch(subject, "ordered", old.ordered, new.ordered);
     changes.compare_switch(subject, "restricted", old.restricted, new.restricted);
     changes.compare_switch(subject, "nofailback", old.nofailback, new.nofailback);
-    let (earlier, later) = (by_key(&old.nodes, |(name, _)| name), by_key(&new.nodes, |(name, _)| name));
+    let earlier = by_key(&old.nodes, |(name, _)| name);
+    let later = by_key(&new.nodes, |(name, _)| name);
     for (name, priority) in &new.nodes {
         match earlier.get(name) {
             None => changes.push(ChangeKind::Changed, subject, sentence!("node {name} added", name)),
@@ -394,8 +401,10 @@ fn diff_service(changes: &mut Changes, subject: &Value, old: &Service, new: &Ser
     changes.compare(subject, "connectivity targets", &targets(old), &targets(new));
     diff_database(changes, subject, old, new);
     diff_client_checks(changes, subject, &old.checks, &new.checks);
-    let (before, after) = (flatten(&old.tree), flatten(&new.tree));
-    let (in_old, in_new) = (by_key(&before, |(path, _)| path), by_key(&after, |(path, _)| path));
+    let before = flatten(&old.tree);
+    let after = flatten(&new.tree);
+    let in_old = by_key(&before, |(path, _)| path);
+    let in_new = by_key(&after, |(path, _)| path);
     for (path, _) in before.iter().filter(|(path, _)| !in_new.contains_key(path)) {
         changes.push(ChangeKind::Changed, subject, sentence!("resource {path} removed", path));
     }
@@ -418,7 +427,8 @@ fn diff_service(changes: &mut Changes, subject: &Value, old: &Service, new: &Ser
         }
     }
     let order = |list: &[(String, &Resource)]| list.iter().map(|(path, _)| path.clone()).collect::<Vec<_>>();
-    let (mut before_order, mut after_order) = (order(&before), order(&after));
+    let mut before_order = order(&before);
+    let mut after_order = order(&after);
     before_order.retain(|path| in_new.contains_key(path));
     after_order.retain(|path| in_old.contains_key(path));
     if before_order != after_order {
@@ -477,7 +487,8 @@ pub enum LineKind {
 impl fmt::Display for Hunk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let count = |left_out: LineKind| self.lines.iter().filter(|line| line.kind != left_out).count();
-        let (old, new) = (count(LineKind::New), count(LineKind::Old));
+        let old = count(LineKind::New);
+        let new = count(LineKind::Old);
         writeln!(f, "@@ -{},{old} +{},{new} @@", self.old_start, self.new_start)?;
         for line in &self.lines {
             let mark = match line.kind {
@@ -494,7 +505,8 @@ impl fmt::Display for Hunk {
 /// Differences line by line, secrets masked.
 pub fn line_diff(old: &str, new: &str) -> Vec<Hunk> {
     let (old, new) = masking::mask_pair(old, new);
-    let (old, new): (Vec<&str>, Vec<&str>) = (old.lines().collect(), new.lines().collect());
+    let old: Vec<&str> = old.lines().collect();
+    let new: Vec<&str> = new.lines().collect();
     hunks(&compare_lines(&old, &new))
 }
 
@@ -502,7 +514,8 @@ pub fn line_diff(old: &str, new: &str) -> Vec<Hunk> {
 /// for display.
 pub fn compare_lines<'t>(old: &[&'t str], new: &[&'t str]) -> Vec<(LineKind, &'t str)> {
     let before = old.iter().zip(new).take_while(|(one, other)| one == other).count();
-    let (old_rest, new_rest) = (&old[before..], &new[before..]);
+    let old_rest = &old[before..];
+    let new_rest = &new[before..];
     let after = old_rest.iter().rev().zip(new_rest.iter().rev()).take_while(|(one, other)| one == other).count();
     let (old_middle, tail) = old_rest.split_at(old_rest.len() - after);
     let new_middle = &new_rest[..new_rest.len() - after];
@@ -547,7 +560,8 @@ fn shortest_edit<'t>(old: &[&'t str], new: &[&'t str]) -> Vec<(LineKind, &'t str
 
 /// Backtracks along the search path from the end to the start.
 fn walk_back<'t>(old: &[&'t str], new: &[&'t str], trace: &[Vec<usize>]) -> Vec<(LineKind, &'t str)> {
-    let (mut at_old, mut at_new) = (old.len(), new.len());
+    let mut at_old = old.len();
+    let mut at_new = new.len();
     let mut lines = Vec::new();
     for (edits, reached) in trace.iter().enumerate().rev() {
         // `reached` holds the diagonals from −edits−1 to edits+1.
@@ -582,7 +596,8 @@ fn hunks(lines: &[(LineKind, &str)]) -> Vec<Hunk> {
         lines.iter().enumerate().filter(|(_, (kind, _))| *kind != LineKind::Both).map(|(index, _)| index).collect();
     let mut ranges: Vec<(usize, usize)> = Vec::new();
     for index in differing {
-        let (start, end) = (index.saturating_sub(CONTEXT_LINES), (index + CONTEXT_LINES + 1).min(lines.len()));
+        let start = index.saturating_sub(CONTEXT_LINES);
+        let end = (index + CONTEXT_LINES + 1).min(lines.len());
         match ranges.last_mut() {
             Some((_, last)) if start <= *last => *last = end,
             _ => ranges.push((start, end)),

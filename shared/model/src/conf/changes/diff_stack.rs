@@ -22,7 +22,8 @@ pub(in crate::conf) fn diff_stack(changes: &mut Changes, old: &Conf, new: &Conf)
     diff_connectivity(changes, &old.connectivity, &new.connectivity);
     let level = |conf: &Conf| conf.rm.log_level.map(|level| PRIORITIES[level]);
     compare(changes, "rm", "log level", level(old), level(new));
-    let (before, after) = (&old.logging, &new.logging);
+    let before = &old.logging;
+    let after = &new.logging;
     diff_log(changes, "logging", &before.all, &after.all);
     diff_log(changes, "corosync logging", &before.corosync, &after.corosync);
     diff_log(changes, "rgmanager logging", &before.rgmanager, &after.rgmanager);
@@ -57,7 +58,9 @@ fn diff_links(changes: &mut Changes, old: &[LinkSettings], new: &[LinkSettings])
     numbers.sort_unstable();
     numbers.dedup();
     for number in numbers {
-        let (before, after, subject) = (of(old, number), of(new, number), sentence!("link {number}", number));
+        let before = of(old, number);
+        let after = of(new, number);
+        let subject = sentence!("link {number}", number);
         compare(changes, &subject, "port", before.port, after.port);
         compare(changes, &subject, "priority", before.priority, after.priority);
         compare(changes, &subject, "ping interval (ms)", before.ping_interval_ms, after.ping_interval_ms);

@@ -14,7 +14,8 @@ const HINT: &str = "disable the other service first, or remove the resource ther
 
 /// Findings that block the change from `present` to `next` while some services are running.
 pub fn refused(present: &str, next: &str, runs: impl Fn(&ServiceName) -> bool) -> Vec<Finding> {
-    let (present, next) = (load(present), load(next));
+    let present = load(present);
+    let next = load(next);
     let Some(conf) = &present.conf else { return Vec::new() };
     let renames = next.conf.as_ref().map(|next| super::renames::between(conf, next)).unwrap_or_default();
     let running = conf.services.iter().filter(|service| runs(&service.name));
@@ -43,7 +44,8 @@ pub fn refused(present: &str, next: &str, runs: impl Fn(&ServiceName) -> bool) -
             from
         ));
         if findings.iter().all(|known| known.text != text) {
-            let (rule, place) = ("taken-over".to_owned(), next.document.place(to.element));
+            let rule = "taken-over".to_owned();
+            let place = next.document.place(to.element);
             findings.push(Finding { rule, severity: Severity::Error, place, text, hint: HINT.into() });
         }
     }

@@ -99,7 +99,8 @@ fn check_settings(ctx: &mut Context<'_>) {
         }
     }
     let Some(conf) = &ctx.reading.conf else { return };
-    let (interval, lost_after) = (conf.connectivity.interval_ms, conf.connectivity.lost_after_ms);
+    let interval = conf.connectivity.interval_ms;
+    let lost_after = conf.connectivity.lost_after_ms;
     if lost_after < interval.saturating_mul(2) {
         let text = sentence!(
             "a target counts as lost after {lost_after} s, but is checked every {interval} s: one lost packet moves services",

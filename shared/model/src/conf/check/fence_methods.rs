@@ -122,7 +122,8 @@ fn check_methods_switch_off(ctx: &mut Context<'_>) {
         if let Some(first) = uses.first()
             && !uses.iter().any(DeviceUse::switches_off)
         {
-            let (device, action) = (first.device, first.action().unwrap_or_default());
+            let device = first.device;
+            let action = first.action().unwrap_or_default();
             let text = sentence!(
                 "fencing {node} does not switch it off: the action of fence device {device} is {action}",
                 node,
@@ -197,7 +198,8 @@ fn check_addresses(ctx: &mut Context<'_>) {
                 _ => &["ip", "managed", "target"],
             };
             if needs_address(one.agent) && names.iter().all(|name| one.argument(name).is_none()) {
-                let (agent, device) = (one.agent, one.device);
+                let agent = one.agent;
+                let device = one.device;
                 let text =
                     sentence!("{agent} cannot fence {node}: fence device {device} has no address", agent, node, device);
                 let hint = "add ipaddr=\"…\" with the address of the management board or power switch";
@@ -251,7 +253,8 @@ fn check_nodes_have_own_targets(ctx: &mut Context<'_>) {
             if first == node {
                 continue;
             }
-            let (device, board) = (one.device, one.argument("ip").unwrap_or_default());
+            let device = one.device;
+            let board = one.argument("ip").unwrap_or_default();
             let (text, hint) = match one.plug().filter(|_| one.target() != Some(FenceTarget::Board)) {
                 Some(plug) => (
                     sentence!(
@@ -291,7 +294,8 @@ fn check_registrations(ctx: &mut Context<'_>) {
         let missing =
             used.iter().find(|one| one.target() == Some(FenceTarget::Registration) && !registered.contains(one.device));
         if let Some(one) = missing {
-            let (agent, device) = (one.agent, one.device);
+            let agent = one.agent;
+            let device = one.device;
             let text = sentence!("{agent} cannot fence {node}: the node does not register with its disks", agent, node);
             let hint =
                 sentence!("add <unfence><device name=\"{device}\" action=\"on\"/></unfence> to the node", device);
@@ -324,7 +328,8 @@ fn check_unfencing_switches_on(ctx: &mut Context<'_>) {
 /// sbd needs the disks, a slot for each node, and the watchdog for itself.
 fn check_sbd(ctx: &mut Context<'_>) {
     let devices = devices(ctx);
-    let (mut slots, mut first) = (BTreeMap::new(), None);
+    let mut slots = BTreeMap::new();
+    let mut first = None;
     for (node, method) in methods(ctx) {
         for one in uses(ctx, &devices, method).into_iter().filter(|one| one.agent == crate::agents::sbd::AGENT) {
             let place = ctx.document.place(one.element);

@@ -139,7 +139,8 @@ fn agents<'a>(ctx: &Context<'a>) -> BTreeMap<&'a str, &'a str> {
 
 /// Agents ignore unknown arguments or fail at the first real fencing. Third-party agents have their own arguments.
 fn check_argument_names(ctx: &mut Context<'_>) {
-    let (devices, agents) = (devices(ctx), agents(ctx));
+    let devices = devices(ctx);
+    let agents = agents(ctx);
     let mut unknown = Vec::new();
     for element in devices.into_iter().chain(INSTANCES.iter().flat_map(|path| ctx.document.select(path))) {
         let device = ctx.text(element, "name").unwrap_or_default();

@@ -203,7 +203,9 @@ impl<'a> Context<'a> {
     /// or is its prefix or suffix (`recovery` for `recoverypolicy`). Only the first findings get suggestions, because
     /// each is compared with all candidates.
     fn suggest<'c>(&mut self, hint: impl Into<Text>, name: &str, candidates: impl Iterator<Item = &'c str>) -> Text {
-        let (mut near, mut longer, mut beginning) = (None::<(usize, &str)>, None::<&str>, None::<&str>);
+        let mut near = None::<(usize, &str)>;
+        let mut longer = None::<&str>;
+        let mut beginning = None::<&str>;
         for candidate in candidates.take(self.comparisons_left) {
             self.comparisons_left -= 1;
             let found = (crate::spelling::distance(&without_case(name), &without_case(candidate)), candidate);

@@ -67,7 +67,8 @@ fn check_elements(ctx: &mut Context<'_>) {
 }
 
 fn report_element(ctx: &mut Context<'_>, element: ElementId, parent: &Element) {
-    let (name, place) = (ctx.document.name(element), ctx.document.place(element));
+    let name = ctx.document.name(element);
+    let place = ctx.document.place(element);
     let text = sentence!("unknown element <{name}>", name);
     // Other programs store their own data in the file.
     if name.contains(':') {
@@ -143,7 +144,8 @@ fn check_value(ctx: &mut Context<'_>, element: ElementId, row: &Attribute, value
     if !is_invalid && row.unused.is_none() {
         return;
     }
-    let (name, place) = (row.name, ctx.document.attribute_place(element, row.name));
+    let name = row.name;
+    let place = ctx.document.attribute_place(element, row.name);
     if told.knows(&place) {
         return;
     }

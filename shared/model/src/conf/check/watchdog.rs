@@ -25,7 +25,8 @@ const IN_METHODS: &str = "/cluster/clusternodes/clusternode/fence/method/device"
 
 fn check_quorum(ctx: &mut Context<'_>) {
     let (Some(conf), Some(&device)) = (&ctx.reading.conf, devices(ctx).first()) else { return };
-    let (is_split, keeps_vote) = (watchdog::allows_two_quorums(conf), watchdog::keeps_lost_vote(conf));
+    let is_split = watchdog::allows_two_quorums(conf);
+    let keeps_vote = watchdog::keeps_lost_vote(conf);
     if !watchdog::is_used(conf) {
         return;
     }
@@ -44,7 +45,8 @@ fn check_quorum(ctx: &mut Context<'_>) {
 }
 
 fn check_methods(ctx: &mut Context<'_>) {
-    let (document, used) = (ctx.document, uses(ctx, IN_METHODS));
+    let document = ctx.document;
+    let used = uses(ctx, IN_METHODS);
     for one in uses(ctx, "/cluster/clusternodes/clusternode/unfence/device") {
         ctx.error("watchdog-method", document.place(one), sentence!("a watchdog cannot unfence a node"), "remove it");
     }

@@ -37,7 +37,8 @@ impl FenceInstance {
 impl Node {
     /// The fence devices that are hypervisors, each once. Empty unless the node is known to be a guest.
     pub fn hypervisors(&self) -> Vec<&FenceInstance> {
-        let (mut seen, devices) = (BTreeSet::new(), self.methods.iter().flat_map(|method| &method.devices));
+        let mut seen = BTreeSet::new();
+        let devices = self.methods.iter().flat_map(|method| &method.devices);
         devices.filter(|device| switches_guests(&device.agent) && seen.insert(device.machine())).collect()
     }
 }

@@ -13,7 +13,8 @@ const RESTART: &str = "stop the cluster on all nodes, apply this change, then st
 
 /// Findings that block the change from `present` to `next` on a running cluster.
 pub fn changes_refused(present: &str, next: &str) -> Vec<Finding> {
-    let (present, next) = (load(present), load(next));
+    let present = load(present);
+    let next = load(next);
     let (Some(old), Some(new)) = (&present.conf, &next.conf) else { return Vec::new() };
     let mut findings = Vec::new();
     let mut refuse = |path: &str, text: Sentence, hint: &str| {
@@ -50,7 +51,8 @@ pub fn changes_refused(present: &str, next: &str) -> Vec<Finding> {
         }
     }
     for link in 0..links(old).min(links(new)) {
-        let (before, after) = (port(old, link), port(new, link));
+        let before = port(old, link);
+        let after = port(new, link);
         if before != after {
             let text = sentence!(
                 "corosync cannot change the port of link {link} from {before} to {after} while it runs",

@@ -34,7 +34,8 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, NotText> {
         Ok(text) => return Ok(text),
         Err(error) => error,
     };
-    let (valid, bytes) = (error.utf8_error().valid_up_to(), error.into_bytes());
+    let valid = error.utf8_error().valid_up_to();
+    let bytes = error.into_bytes();
     // The declaration is ASCII.
     let declared = declaration(&String::from_utf8_lossy(&bytes[..valid])).map(|(_, name)| name.to_ascii_lowercase());
     match declared {

@@ -296,7 +296,8 @@ fn quoted(value: &str) -> String {
 
 /// Line and column after `text`, both counted from 1, columns in characters.
 pub(super) fn advance((line, column): (u32, u32), text: &str) -> (u32, u32) {
-    let (mut line, mut column) = (line, column);
+    let mut line = line;
+    let mut column = column;
     for c in text.chars() {
         if c == '\n' {
             line += 1;

@@ -339,7 +339,8 @@ impl<'t> Parser<'t> {
 fn message_of(error: &Error) -> Text {
     match error {
         Error::IllFormed(IllFormedError::MismatchedEndTag { expected, found }) => {
-            let (expected, found) = (format!("`</{expected}>`"), format!("`</{found}>`"));
+            let expected = format!("`</{expected}>`");
+            let found = format!("`</{found}>`");
             sentence!("expected {expected}, but {found} was found", expected, found).into()
         }
         Error::IllFormed(IllFormedError::UnmatchedEndTag(name)) => {

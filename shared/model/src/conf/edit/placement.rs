@@ -78,8 +78,8 @@ impl Editor {
     /// Renames a service in `depend`, `after`, `<apart>` and `<together>`, or removes it from them. A rule with only one
     /// service left is removed.
     pub(super) fn replace_in_lists(&mut self, old: &ServiceName, new: Option<&ServiceName>) {
-        let (services, rules) =
-            (["/cluster/rm/service", "/cluster/rm/vm"], ["/cluster/rm/apart", "/cluster/rm/together"]);
+        let services = ["/cluster/rm/service", "/cluster/rm/vm"];
+        let rules = ["/cluster/rm/apart", "/cluster/rm/together"];
         for (paths, attribute) in [(services, "depend"), (services, "after"), (rules, "services")] {
             for (element, names) in self.lists_with(&paths, attribute, old) {
                 let replaced = names.iter().filter_map(|name| if name == old { new } else { Some(name) });

@@ -45,7 +45,8 @@ pub(in crate::conf) fn is_access_token(name: &str) -> bool {
 /// it does.
 pub fn is_secret_setting(name: &str, value: &str) -> bool {
     const WORDS: [&str; 8] = ["pass", "pwd", "secret", "token", "auth", "key=", " -u ", "--user"];
-    let (name, lower) = (name.trim().to_ascii_lowercase().replace('-', "_"), value.to_ascii_lowercase());
+    let name = name.trim().to_ascii_lowercase().replace('-', "_");
+    let lower = value.to_ascii_lowercase();
     let by_name = is_secret(&name) || name.ends_with("pass") || name.ends_with("auth");
     let has_login = lower.split_whitespace().any(|word| word.contains("://") && word.contains('@'));
     !value.is_empty() && (by_name || has_login || WORDS.iter().any(|word| lower.contains(word)))
@@ -79,7 +80,8 @@ pub(in crate::conf) fn mask_pair(old: &str, new: &str) -> (String, String) {
 }
 
 fn mask(text: &str, mut mask_for: impl FnMut(&str) -> &'static str) -> String {
-    let (mut out, mut from) = (String::with_capacity(text.len()), 0);
+    let mut out = String::with_capacity(text.len());
+    let mut from = 0;
     for (_, value) in find(text) {
         out.push_str(&text[from..value.start]);
         from = value.end;
@@ -108,7 +110,9 @@ fn find_in_settings(text: &str) -> impl Iterator<Item = (&str, Range<usize>)> {
     text.match_indices("<setting").filter_map(|(start, open)| {
         let start = start + open.len();
         let tag = text[start..].split('<').next()?;
-        let (mut name, mut value, mut at) = ("", None, 0);
+        let mut name = "";
+        let mut value = None;
+        let mut at = 0;
         while let Some((before, after)) = tag[at..].split_once('=') {
             let Some(quote) = after.trim_start().chars().next().filter(|c| matches!(c, '"' | '\'')) else { break };
             let from = tag.len() - after.trim_start().len() + 1;
@@ -127,7 +131,9 @@ fn find_in_settings(text: &str) -> impl Iterator<Item = (&str, Range<usize>)> {
 
 fn find_by_name(text: &str) -> Vec<(&str, Range<usize>)> {
     let limits = if Document::parse(text).0.is_well_formed() { limits(text) } else { Vec::new() };
-    let (mut found, mut at, mut is_in_device) = (Vec::new(), 0, false);
+    let mut found = Vec::new();
+    let mut at = 0;
+    let mut is_in_device = false;
     for limit in limits.into_iter().chain([text.len()]) {
         let part = &text[..limit];
         while let Some((before, after)) = part[at..].split_once('=') {
@@ -159,7 +165,8 @@ fn find_by_name(text: &str) -> Vec<(&str, Range<usize>)> {
 /// would take the opening quote of the next real secret: `options="--password=" passwd="x"`.
 fn limits(text: &str) -> Vec<usize> {
     let next = |from: usize, end: &str| text[from..].find(end).map(|length| from + length);
-    let (mut limits, mut at) = (Vec::new(), 0);
+    let mut limits = Vec::new();
+    let mut at = 0;
     while let Some(start) = next(at, "<") {
         limits.push(start);
         at = start + 1;

@@ -214,7 +214,8 @@ impl Backup {
             let is_weekly = text.eq_ignore_ascii_case("weekly").then_some(true);
             is_weekly.or(switch(text)).ok_or_else(|| Fault { field: "test", hint: sentence!("enter weekly or off") })
         });
-        let (tests_weekly, passphrase) = (tests_weekly.transpose()?, fields.text("cipher_secret").map(str::to_owned));
+        let tests_weekly = tests_weekly.transpose()?;
+        let passphrase = fields.text("cipher_secret").map(str::to_owned);
         if passphrase.as_ref().is_some_and(|text| !sealed::is_value(text)) {
             return Err(Fault { field: "cipher_secret", hint: sentence!("enter the passphrase, on one line") });
         }
@@ -292,14 +293,16 @@ impl Schedule {
 
     /// The first time after this one. Both are local times, in seconds since 1970.
     pub fn next_after(self, local_s: i64) -> i64 {
-        let (every, first) = (i64::from(self.every_minutes) * 60, i64::from(self.first_minute) * 60);
+        let every = i64::from(self.every_minutes) * 60;
+        let first = i64::from(self.first_minute) * 60;
         local_s - (local_s - first).rem_euclid(every) + every
     }
 }
 
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (day, minute) = (self.first_minute / DAY_MINUTES, self.first_minute % DAY_MINUTES);
+        let day = self.first_minute / DAY_MINUTES;
+        let minute = self.first_minute % DAY_MINUTES;
         let clock = format!("{:02}:{:02}", minute / 60, minute % 60);
         match self.every_minutes {
             60 => f.write_str("hourly"),

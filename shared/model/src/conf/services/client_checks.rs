@@ -227,7 +227,9 @@ pub fn suggested_kind(tree: &[Resource]) -> Option<CheckKind> {
 impl Reader<'_> {
     /// Leaves out checks without a valid type, which `check` reports.
     pub(in crate::conf) fn read_client_checks(&mut self, service: ElementId, tree: &[Resource]) -> Vec<ClientCheck> {
-        let (document, mut names, mut checks) = (self.document, Names::new(), Vec::new());
+        let document = self.document;
+        let mut names = Names::new();
+        let mut checks = Vec::new();
         for element in document.children_named(service, ELEMENT) {
             let Some(kind) = self.text(element, "type").and_then(CheckKind::parse) else { continue };
             let (address, default_port) = defaults(kind, tree);

@@ -33,7 +33,9 @@ pub fn parse(line: &str) -> Result<String, Sentence> {
 
 /// As in the server, a list continues after a comma and blanks.
 fn fields(line: &str) -> Result<Vec<String>, Sentence> {
-    let (mut fields, mut field, mut is_quoted) = (Vec::new(), String::new(), false);
+    let mut fields = Vec::new();
+    let mut field = String::new();
+    let mut is_quoted = false;
     for letter in line.chars() {
         match letter {
             '#' if !is_quoted => break,

@@ -15,7 +15,8 @@ pub fn overlapping(service: &Service) -> Service {
 /// Marks every resource as always ready, for `copies="all"`.
 pub(in crate::conf) fn mark_all(resources: &mut [Resource]) {
     for resource in resources {
-        (resource.isolation.overlaps, resource.isolation.always_ready) = (true, true);
+        resource.isolation.overlaps = true;
+        resource.isolation.always_ready = true;
         mark_all(&mut resource.children);
     }
 }

@@ -19,7 +19,8 @@ pub(super) fn keep_both(edit: &Edit, before: &Document, onto: &Document) -> Edit
 fn merged(edit: &Edit, before: &Document, onto: &Document) -> Option<Edit> {
     Some(match edit {
         Edit::SetService { name, attributes, resources } => {
-            let (base, theirs) = (ServiceSpec::read(before, name)?, ServiceSpec::read(onto, name)?);
+            let base = ServiceSpec::read(before, name)?;
+            let theirs = ServiceSpec::read(onto, name)?;
             Edit::SetService {
                 name: name.clone(),
                 attributes: own_changes(&base.attributes, attributes),
@@ -27,7 +28,8 @@ fn merged(edit: &Edit, before: &Document, onto: &Document) -> Option<Edit> {
             }
         }
         Edit::SetFenceMethods { node, methods } => {
-            let (base, theirs) = (MethodSpec::read(before, node)?, MethodSpec::read(onto, node)?);
+            let base = MethodSpec::read(before, node)?;
+            let theirs = MethodSpec::read(onto, node)?;
             let same = |one: &MethodSpec, other: &MethodSpec| one.name == other.name;
             let both = |base: &MethodSpec, mine: &MethodSpec, theirs: &MethodSpec| MethodSpec {
                 name: theirs.name.clone(),
@@ -36,11 +38,13 @@ fn merged(edit: &Edit, before: &Document, onto: &Document) -> Option<Edit> {
             Edit::SetFenceMethods { node: node.clone(), methods: merge_lists(&base, methods, &theirs, same, both) }
         }
         Edit::SetUnfence { node, devices } => {
-            let (base, theirs) = (InstanceSpec::read_unfence(before, node)?, InstanceSpec::read_unfence(onto, node)?);
+            let base = InstanceSpec::read_unfence(before, node)?;
+            let theirs = InstanceSpec::read_unfence(onto, node)?;
             Edit::SetUnfence { node: node.clone(), devices: merge_devices(&base, devices, &theirs) }
         }
         Edit::SetDomain { name, domain } => {
-            let (base, theirs) = (DomainSpec::read(before, name)?, DomainSpec::read(onto, name)?);
+            let base = DomainSpec::read(before, name)?;
+            let theirs = DomainSpec::read(onto, name)?;
             let nodes = merge_lists(&base.nodes, &domain.nodes, &theirs.nodes, |a, b| a.name == b.name, pick);
             let domain = DomainSpec {
                 name: pick(&base.name, &domain.name, &theirs.name),

@@ -42,9 +42,11 @@ fn replaced<'t>(base: &[&'t str], changed: &[&'t str]) -> Vec<Replacement<'t>> {
 
 /// Applies the changes from `base` to `mine` to `theirs`. Adjacent changes conflict, unless they are identical.
 pub(super) fn merge(base: &str, mine: &str, theirs: &str) -> Result<String, Vec<MergeConflict>> {
-    let (base, mine, theirs_lines): (Vec<&str>, Vec<&str>, Vec<&str>) =
-        (base.lines().collect(), mine.lines().collect(), theirs.lines().collect());
-    let (my_changes, their_changes) = (replaced(&base, &mine), replaced(&base, &theirs_lines));
+    let base: Vec<&str> = base.lines().collect();
+    let mine: Vec<&str> = mine.lines().collect();
+    let theirs_lines: Vec<&str> = theirs.lines().collect();
+    let my_changes = replaced(&base, &mine);
+    let their_changes = replaced(&base, &theirs_lines);
     let clashes: Vec<MergeConflict> = my_changes
         .iter()
         .flat_map(|my| their_changes.iter().map(move |their| (my, their)))

@@ -179,7 +179,8 @@ fn repeat_steps(
                 step.content = StepContent::Text(merged);
             }
             StepContent::Edits(edits) if both => {
-                let (before, onto) = (Document::parse(&before).0, Document::parse(&text).0);
+                let before = Document::parse(&before).0;
+                let onto = Document::parse(&text).0;
                 step.content = StepContent::Edits(edits.iter().map(|edit| keep_both(edit, &before, &onto)).collect());
             }
             StepContent::Edits(_) => {}
@@ -550,7 +551,8 @@ impl App {
         let conflicts: Vec<Conflict> = both
             .into_iter()
             .map(|subject| {
-                let (mine, theirs) = (about(&mine, subject), about(&theirs, subject));
+                let mine = about(&mine, subject);
+                let theirs = about(&theirs, subject);
                 let both = mine.iter().chain(&theirs).all(|words| merged.iter().any(|(_, other)| other == words));
                 Conflict { subject: subject.clone(), mine, theirs, both }
             })

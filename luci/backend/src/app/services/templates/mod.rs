@@ -69,7 +69,8 @@ pub fn account_of(plan: &Plan) -> Option<(&Account, Option<Server>)> {
 impl App {
     /// The servers that a template could protect. The form also works without them.
     pub async fn running_servers(&self, cluster: &Cluster) -> RunningServers {
-        let (reach, current) = (self.reach(cluster), self.current_conf(cluster).await);
+        let reach = self.reach(cluster);
+        let current = self.current_conf(cluster).await;
         let text = current.map(|current| current.stored.text).unwrap_or_default();
         let found = tokio::time::timeout(LIST_WAIT, Box::pin(running_servers(&reach, &text))).await;
         let gaps = vec!["Cannot list the servers of all nodes. Enter the name of the unit.".into()];
@@ -104,7 +105,8 @@ impl App {
         let service = review.creation.service.clone();
         let needs_no_task = |base: &EditBase| has_draft || base.to_draft || wanted.template == ServiceTemplate::Vm;
         if let Some(base) = form.map(|form| form.base).filter(|it| needs_no_task(it) && review.corrections.is_empty()) {
-            let (name, message) = (service.name.clone(), sentence!("{subject} added", subject = service.name));
+            let name = service.name.clone();
+            let message = sentence!("{subject} added", subject = service.name);
             let done =
                 self.change_conf(who, cluster, base, message, |_| Ok(vec![Edit::AddService { service }])).await?;
             return Ok(TemplateOutcome::Saved(name, done));

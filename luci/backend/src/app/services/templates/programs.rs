@@ -49,7 +49,8 @@ impl ProgramPresence {
     }
 
     pub fn warning(&self) -> Option<Text> {
-        let (program, nodes) = (&self.program, self.missing_on.join(", "));
+        let program = &self.program;
+        let nodes = self.missing_on.join(", ");
         (!nodes.is_empty()).then(|| sentence!("{program} is not installed on {nodes}", program, nodes).into())
     }
 }
@@ -117,7 +118,8 @@ impl App {
         let Some(conf) = &after.conf else { return Ok(Vec::new()) };
         let programs =
             |loaded: &LoadedConf| units(loaded).into_keys().chain(scripts(loaded).into_keys()).collect::<Vec<_>>();
-        let (mut new, known) = (programs(after), programs(before).into_iter().collect::<BTreeSet<_>>());
+        let mut new = programs(after);
+        let known = programs(before).into_iter().collect::<BTreeSet<_>>();
         new.retain(|program| !known.contains(program));
         new.truncate(PROGRAMS_MAX);
         let mut warnings = Vec::new();

@@ -18,7 +18,8 @@ impl Configuration {
             !is_secret || (name == "password_encryption" && ["md5", "scram-sha-256"].contains(&value.as_str()))
         };
         let (settings, omitted) = database.settings.clone().into_iter().partition(is_plain);
-        let (access, clients) = (database.access.clone(), database.clients.clone());
+        let access = database.access.clone();
+        let clients = database.clients.clone();
         Self { settings, omitted: omitted.into_keys().collect(), access, clients }
     }
 
@@ -55,7 +56,8 @@ impl Configuration {
 
     /// What a restore does not bring back. Fresh nodes may be in another network.
     pub(super) fn findings(&self) -> impl Iterator<Item = Finding> {
-        let (names, networks) = (self.omitted.join(", "), self.clients.join(", "));
+        let names = self.omitted.join(", ");
+        let networks = self.clients.join(", ");
         let texts = [
             (!names.is_empty())
                 .then(|| sentence!("The repository lacks settings that may contain a password: {names}", names)),

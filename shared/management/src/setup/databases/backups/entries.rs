@@ -120,7 +120,8 @@ impl BackupEntries {
 
     /// Whether the repository is to be encrypted.
     fn encrypts(&self, database: &Database) -> Result<bool, Invalid> {
-        let (entered, wish) = (self.entered_passphrase(), bare(&self.encrypt));
+        let entered = self.entered_passphrase();
+        let wish = bare(&self.encrypt);
         let has_passphrase = entered.map_or(database.attribute(PASSPHRASE).is_some(), sealed::is_value);
         match if wish.is_empty() { Some(has_passphrase || entered.is_some()) } else { switch(wish) } {
             Some(true) if has_passphrase => Ok(true),
@@ -200,7 +201,8 @@ impl RestoreEntries {
         if bare(&self.node).is_empty() {
             return Ok(None);
         }
-        let (node, name) = (edits::one_node(conf, &self.node)?, service.name.bare());
+        let node = edits::one_node(conf, &self.node)?;
+        let name = service.name.bare();
         match conf.copy_nodes(service).any(|one| one.name == node) {
             true => Ok(Some(node)),
             false => Err(invalid("node", sentence!("{node} has no copy of {name}", node, name))),
@@ -217,7 +219,8 @@ impl Setup {
 
     /// `secrets`: the entered ones, while the nodes do not have them.
     pub fn query(&self, secrets: Option<String>) -> RepositoryQuery {
-        let (mut attributes, secrets) = (self.attributes.clone(), secrets.unwrap_or_default());
+        let mut attributes = self.attributes.clone();
+        let secrets = secrets.unwrap_or_default();
         let entered = self.new_secrets().into_iter().zip(secrets.lines());
         attributes.extend(entered.map(|((attribute, _), value)| (attribute.to_owned(), value.to_owned())));
         RepositoryQuery { database: self.database.clone(), attributes, only_reads: false }

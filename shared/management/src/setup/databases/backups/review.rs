@@ -176,7 +176,8 @@ pub fn review_setup(
     reports: &[RepositoryReport],
     rival: Option<&Writer>,
 ) -> Review {
-    let (name, repository) = (&database.name, setup.repository());
+    let name = &database.name;
+    let repository = setup.repository();
     let mut findings = check_nodes(setup, reports);
     let (archiver, mut changes) = check_archive(database, setup, reports);
     findings.extend(archiver);
@@ -212,8 +213,10 @@ pub fn review_setup(
 }
 
 fn of_target(restoring: RestoreContext<'_>, catalog: &Catalog, now: Time) -> Option<Finding> {
-    let (target_us, last) = (restoring.target_us?, catalog.periods.last()?);
-    let (at, time) = (Time(target_us / 1000), state_text::exact_time(target_us));
+    let target_us = restoring.target_us?;
+    let last = catalog.periods.last()?;
+    let at = Time(target_us / 1000);
+    let time = state_text::exact_time(target_us);
     let possible = sentence!("Choose one of these times: {periods}.", periods = state_text::periods(&catalog.periods));
     // The repository has whole seconds.
     let covers = |all: &[RestorablePeriod]| all.iter().any(|it| (it.from..it.until.plus_ms(1000)).contains(&at));
@@ -247,7 +250,8 @@ fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
 }
 
 fn hole_warning(restoring: RestoreContext<'_>, catalog: &Catalog) -> Finding {
-    let (name, periods) = (&restoring.database.name, state_text::periods(&catalog.periods));
+    let name = &restoring.database.name;
+    let periods = state_text::periods(&catalog.periods);
     let remedy = sentence!("The commits after the hole are left out. These times can be restored: {periods}.", periods);
     warning(sentence!("The archive of {name} has a hole", name), remedy)
 }
@@ -290,7 +294,8 @@ fn of_configuration(restoring: RestoreContext<'_>, reports: &[RepositoryReport])
 }
 
 fn of_catalog(restoring: RestoreContext<'_>, reports: &[RepositoryReport], own: &RepositoryFacts) -> Vec<Finding> {
-    let (name, repository) = (&restoring.database.name, restoring.setup.repository());
+    let name = &restoring.database.name;
+    let repository = restoring.setup.repository();
     let Some(catalog) = own.catalog.as_ref().filter(|catalog| !catalog.backups.is_empty()) else {
         let text = sentence!("{repository} has no backup of a database named {name}", repository, name);
         return vec![error(text, sentence!("Check the repository. The database needs the name that it had before."))];
@@ -305,7 +310,8 @@ fn of_catalog(restoring: RestoreContext<'_>, reports: &[RepositoryReport], own: 
     }
     let needed = catalog.backups.last().map_or(0, |backup| backup.size_bytes).saturating_add(RESERVE_BYTES);
     for (place, (node, facts)) in answers(reports).enumerate().filter(|(_, (_, facts))| facts.free_bytes < needed) {
-        let (size, free) = (size_text(needed), size_text(facts.free_bytes));
+        let size = size_text(needed);
+        let free = size_text(facts.free_bytes);
         let text = sentence!("{node} needs {size} beside its present data, but has only {free} free", node, size, free);
         let remedy = sentence!("Free space there. Without it, the node gets no restored copy.");
         findings.push(if place == 0 { error(text, remedy) } else { warning(text, remedy) });
@@ -329,13 +335,17 @@ fn of_catalog(restoring: RestoreContext<'_>, reports: &[RepositoryReport], own: 
 /// Checks a restore or its test. `reports` has the node that does the work first, then the others that get its data.
 pub fn review_restore(restoring: RestoreContext<'_>, reports: &[RepositoryReport]) -> RestoreReview {
     let RestoreContext { database, setup, target_us, is_test, absent, options, .. } = restoring;
-    let (mut findings, mut changes, mut periods) = (check_nodes(setup, reports), Vec::new(), Vec::new());
+    let mut findings = check_nodes(setup, reports);
+    let mut changes = Vec::new();
+    let mut periods = Vec::new();
     findings.extend(too_old(reports).filter(|_| options.is_clone || options.stay_s.is_some()));
     let first = reports.first().and_then(|report| Some((&report.node, report.facts.as_ref().ok()?)));
     if let Some((node, own)) = first.filter(|(_, own)| own.program.is_some() && own.failure.is_none()) {
         findings.extend(of_catalog(restoring, reports, own));
         periods = own.catalog.as_ref().map(|catalog| catalog.periods.clone()).unwrap_or_default();
-        let (name, target, directory) = (&database.name, state_text::target(target_us), &own.directory);
+        let name = &database.name;
+        let target = state_text::target(target_us);
+        let directory = &own.directory;
         changes.push(sentence!("Restore {name} up to {target} into a new folder on {node}", name, target, node));
         if let Some(stay_s) = options.stay_s {
             changes.push(sentence!(

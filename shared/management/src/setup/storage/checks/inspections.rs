@@ -19,7 +19,8 @@ struct NodeInspection<'a> {
 
 /// The second part of the pre-flight checks, for a plan that has passed `check`.
 pub fn check_inspections(plan: &Plan, nodes: &[ReceivedInspection]) -> Vec<Finding> {
-    let (mut findings, mut all) = (Vec::new(), Vec::new());
+    let mut findings = Vec::new();
+    let mut all = Vec::new();
     for ReceivedInspection { node, subjects, result, received_ms } in nodes {
         match result {
             Ok(found) => {
@@ -141,7 +142,10 @@ fn check_failover(&NodeInspection { node, subjects, found, .. }: &NodeInspection
 
 fn check_clock(seen: &NodeInspection<'_>, first: &NodeInspection<'_>) -> Option<Finding> {
     let apart_ms = seen.clock_ahead_ms.abs_diff(first.clock_ahead_ms);
-    let (node, other, id, seconds) = (seen.node, first.node, &seen.subjects.disk, apart_ms.saturating_add(500) / 1000);
+    let node = seen.node;
+    let other = first.node;
+    let id = &seen.subjects.disk;
+    let seconds = apart_ms.saturating_add(500) / 1000;
     (apart_ms > CLOCK_APART_MS.unsigned_abs()).then(|| {
         warning(
             Some(node),
@@ -171,7 +175,9 @@ fn check_lvm(
         );
     }
     if let Some(other) = before.first().filter(|other| other.found.sector_bytes != found.sector_bytes) {
-        let (size, here, other) = (other.found.sector_bytes, found.sector_bytes, other.node);
+        let size = other.found.sector_bytes;
+        let here = found.sector_bytes;
+        let other = other.node;
         refuse(
             sentence!(
                 "The disk {id} has sectors of {size} bytes on {other} and {here} bytes on {node}",

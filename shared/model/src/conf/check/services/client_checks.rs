@@ -37,7 +37,8 @@ fn check_places(ctx: &mut Context<'_>) {
 }
 
 fn check_services(ctx: &mut Context<'_>) {
-    let (document, reading) = (ctx.document, ctx.reading);
+    let document = ctx.document;
+    let reading = ctx.reading;
     for element in services(ctx) {
         let mut elements: Vec<ElementId> = document.children_named(element, ELEMENT).collect();
         if let Some(one) = elements.get(CHECKS_MAX) {

@@ -10,10 +10,12 @@ pub(in crate::conf::check) const RULES: &[Rule] = &[check_cloud_addresses];
 
 /// Two services would take the address from each other, or both would get a part of its clients.
 fn check_cloud_addresses(ctx: &mut Context<'_>) {
-    let (reading, mut first_users) = (ctx.reading, BTreeMap::new());
+    let reading = ctx.reading;
+    let mut first_users = BTreeMap::new();
     for located in &reading.resources {
         let Some(address) = cloud_address(&located.resource) else { continue };
-        let (name, service) = (&located.resource.name, &located.service);
+        let name = &located.resource.name;
+        let service = &located.service;
         let other = *first_users.entry(address).or_insert(service);
         if other != service {
             let text = sentence!("{name} of {service} uses the same cloud address as {other}", name, service, other);

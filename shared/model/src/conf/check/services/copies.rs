@@ -22,7 +22,8 @@ pub(in crate::conf::check) fn located<'a>(ctx: &Context<'a>) -> Vec<(ElementId, 
 
 fn check_copies(ctx: &mut Context<'_>) {
     for (element, service) in located(ctx) {
-        let (name, document) = (&service.name, ctx.document);
+        let name = &service.name;
+        let document = ctx.document;
         let place = |attribute| document.attribute_place(element, attribute);
         let unread = ctx.text(element, "copies").filter(|value| !service.copies && !value.eq_ignore_ascii_case("one"));
         if let Some(value) = unread {
@@ -42,7 +43,8 @@ fn check_resources(ctx: &mut Context<'_>) {
     let Some(conf) = &reading.conf else { return };
     let of_copies = reading.resources.iter().filter(|it| conf.services_with_copies().contains(&it.service));
     for located in of_copies.filter(|it| !can_overlap(&it.resource)) {
-        let (name, service) = (&located.resource.name, &located.service);
+        let name = &located.resource.name;
+        let service = &located.service;
         let text =
             sentence!("{name} cannot run on several nodes at once, but {service} runs on every node", name, service);
         let hint = sentence!("move it to another service with needs=\"{service}\"", service);

@@ -31,7 +31,8 @@ struct Mount {
 impl Mount {
     fn of(resource: &Resource) -> Option<Self> {
         let is_folder = |device: &str, name: &str| device == format!("/dev/drbd/by-res/{name}/0");
-        let (name, device) = (resource.attributes.get("name")?, resource.attributes.get("device")?);
+        let name = resource.attributes.get("name")?;
+        let device = resource.attributes.get("device")?;
         things(resource).into_iter().find_map(|thing| match thing {
             FootprintItem::MountPoint { path, device: disk } => {
                 Some(Self { path, device: disk, folder: is_folder(device, name).then(|| name.clone()) })
@@ -41,7 +42,8 @@ impl Mount {
     }
 
     fn describe_unused(&self, service: &Service) -> Sentence {
-        let (service, path) = (service.name.bare(), &self.path);
+        let service = service.name.bare();
+        let path = &self.path;
         match &self.folder {
             Some(name) => {
                 sentence!(
@@ -88,7 +90,9 @@ pub fn check_data(old: &LoadedConf, new: &LoadedConf) -> Vec<Finding> {
     let (Some(before), Some(after), Some(root)) = (&old.conf, &new.conf, new.document.root()) else {
         return Vec::new();
     };
-    let (earlier, later, mut findings) = (generations(old), generations(new), Vec::new());
+    let earlier = generations(old);
+    let later = generations(new);
+    let mut findings = Vec::new();
     let used: BTreeSet<Mount> = after.services.iter().flat_map(mounts).collect();
     for service in &before.services {
         let successor = after.service_by_instance(service.instance()).or_else(|| after.service(&service.name));
@@ -110,7 +114,8 @@ pub fn check_data(old: &LoadedConf, new: &LoadedConf) -> Vec<Finding> {
             );
             report("store-dropped", Severity::Error, text, hint);
         }
-        let (had, has) = (mounts(service), successor.map(mounts).unwrap_or_default());
+        let had = mounts(service);
+        let has = successor.map(mounts).unwrap_or_default();
         let hint = sentence!(
             "move them with ccs --addfolder or --rmfolder. If you have moved them yourself, set data_generation=\"{number}\" in the service",
             number = active.saturating_add(1)

@@ -29,7 +29,8 @@ fn check_elements(ctx: &mut Context<'_>) {
     let mut databases = Vec::new();
     for rm in document.select("/cluster/rm") {
         for element in document.descendants(rm) {
-            let (name, parent) = (document.name(element), document.parent(element).unwrap_or(rm));
+            let name = document.name(element);
+            let parent = document.parent(element).unwrap_or(rm);
             let is_in_place = match name {
                 ELEMENT => document.name(parent) == "service" && document.parent(parent) == Some(rm),
                 _ => matches!(name, SETTING | database_access::ELEMENT) == (document.name(parent) == ELEMENT),
@@ -112,7 +113,8 @@ fn is_network(text: &str) -> bool {
 }
 
 fn check_settings(ctx: &mut Context<'_>, database: ElementId) {
-    let (document, mut names) = (ctx.document, BTreeSet::new());
+    let document = ctx.document;
+    let mut names = BTreeSet::new();
     for setting in document.children_named(database, SETTING) {
         let name = ctx.text(setting, "name").unwrap_or_default();
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.');
@@ -164,7 +166,8 @@ fn check_backup(ctx: &mut Context<'_>, database: ElementId) {
 pub(in crate::conf) fn check_restores(old: &Conf, new: &LoadedConf) -> Vec<Finding> {
     let (Some(conf), Some(root)) = (&new.conf, new.document.root()) else { return Vec::new() };
     let undone = |earlier: &Database| {
-        let (name, number) = (&earlier.name, earlier.restored());
+        let name = &earlier.name;
+        let number = earlier.restored();
         let mut databases = conf.services.iter().filter_map(|service| service.database.as_deref());
         databases.find(|it| it.name == *name && it.restored() < number && conf.version >= old.version)?;
         let text = sentence!("the database {name} was restored after this version of the configuration", name);
@@ -176,7 +179,8 @@ pub(in crate::conf) fn check_restores(old: &Conf, new: &LoadedConf) -> Vec<Findi
 }
 
 fn check_services(ctx: &mut Context<'_>) {
-    let (document, reading) = (ctx.document, ctx.reading);
+    let document = ctx.document;
+    let reading = ctx.reading;
     let Some(conf) = &reading.conf else { return };
     for parent in services(ctx) {
         let Some(element) = document.child(parent, ELEMENT) else { continue };
@@ -189,7 +193,8 @@ fn check_services(ctx: &mut Context<'_>) {
 }
 
 fn conflict(conf: &Conf, service: &Service) -> Option<(Sentence, Sentence)> {
-    let (name, database) = (&service.name, service.database.as_ref()?);
+    let name = &service.name;
+    let database = service.database.as_ref()?;
     if service.copies {
         let text = sentence!("{name} runs on every node and cannot have {attribute}", name, attribute = ELEMENT);
         return Some((text, sentence!("remove copies or {attribute}", attribute = ELEMENT)));

@@ -86,8 +86,8 @@ fn check_domain_priorities(ctx: &mut Context<'_>) {
             let place = || ctx.document.attribute_place(member, "priority");
             let valid = priority.parse().is_ok_and(|number: u32| (1..=100).contains(&number));
             if ordered && !valid {
-                let (place, text) =
-                    (place(), sentence!("priority=\"{priority}\" is treated as 0, the highest priority", priority));
+                let place = place();
+                let text = sentence!("priority=\"{priority}\" is treated as 0, the highest priority", priority);
                 ctx.warning("priority-invalid", place, text, "use a value from 1 (highest) to 100");
             }
         }

@@ -17,7 +17,8 @@ fn check_overlap(ctx: &mut Context<'_>) {
         reading.resources.iter().map(|located| (located.element, &located.resource)).collect();
     let marked = reading.resources.iter().filter(|located| located.resource.isolation.overlaps);
     for located in marked {
-        let (element, name) = (located.element, &located.resource.name);
+        let element = located.element;
+        let name = &located.resource.name;
         let place = ctx.document.attribute_place(element, "__overlap");
         let parent = ctx.document.parent(element).and_then(|parent| resources.get(&parent));
         if !can_overlap(&located.resource) {
@@ -44,7 +45,8 @@ fn check_always_ready(ctx: &mut Context<'_>) {
     let marked = reading.resources.iter().filter(|it| it.resource.isolation.always_ready && can_overlap(&it.resource));
     let marked = marked.filter(|it| conf.service(&it.service).is_some_and(|service| !service.promotes()));
     for located in marked {
-        let (element, name) = (located.element, &located.resource.name);
+        let element = located.element;
+        let name = &located.resource.name;
         let place = ctx.document.attribute_place(element, "__overlap");
         let parent = ctx.document.parent(element).and_then(|parent| resources.get(&parent));
         let Some(service) = conf.service(&located.service) else { continue };

@@ -92,7 +92,8 @@ fn report_unknown(ctx: &mut Context<'_>, conf: &Conf, names: &[ServiceName], pla
 
 fn check_services(ctx: &mut Context<'_>) {
     let Some(conf) = &ctx.reading.conf else { return };
-    let (document, unfenced) = (ctx.document, conf.nodes.iter().find(|node| node.methods.is_empty()));
+    let document = ctx.document;
+    let unfenced = conf.nodes.iter().find(|node| node.methods.is_empty());
     for (element, service) in located(ctx) {
         let name = &service.name;
         report_unknown(ctx, conf, &service.rules.after, || document.attribute_place(element, "after"));
@@ -113,7 +114,8 @@ fn check_services(ctx: &mut Context<'_>) {
 
 /// Whether the service has a rule that only makes sense for one owner.
 fn is_placed_by_rules(conf: &Conf, service: &Service) -> bool {
-    let (name, rules) = (&service.name, &service.rules);
+    let name = &service.name;
+    let rules = &service.rules;
     let mut others = conf.apart_from(name, true).chain(conf.apart_from(name, false));
     !(rules.after.is_empty() && rules.prefer.is_empty() && rules.demand.is_empty())
         || others.next().is_some()
@@ -252,7 +254,8 @@ fn check_nodes_suffice(ctx: &mut Context<'_>) {
     let Some(conf) = ctx.reading.conf.as_ref().filter(|conf| (1..=NODES_MAX).contains(&conf.nodes.len())) else {
         return;
     };
-    let (document, homes) = (ctx.document, EligibleNodes::of(conf));
+    let document = ctx.document;
+    let homes = EligibleNodes::of(conf);
     let hint = || sentence!("compare the failover domain, require, memory and cpus with the nodes");
     for (element, service) in located(ctx).into_iter().filter(|(_, service)| !service.rules.is_empty()) {
         let name = &service.name;

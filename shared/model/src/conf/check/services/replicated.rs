@@ -11,13 +11,16 @@ use crate::sentence;
 pub(in crate::conf::check) const RULES: &[Rule] = &[check_replicated];
 
 fn check_replicated(ctx: &mut Context<'_>) {
-    let (reading, document) = (ctx.reading, ctx.document);
+    let reading = ctx.reading;
+    let document = ctx.document;
     let Some(conf) = &reading.conf else { return };
     let mut first_users = BTreeMap::new();
     for located in reading.resources.iter().filter(|it| it.resource.kind == ELEMENT) {
-        let (resource, name) = (&located.resource, &located.resource.name);
+        let resource = &located.resource;
+        let name = &located.resource.name;
         let Some(owner) = conf.service(&located.service) else { continue };
-        let (service, place) = (&owner.name, |attribute| document.attribute_place(located.element, attribute));
+        let service = &owner.name;
+        let place = |attribute| document.attribute_place(located.element, attribute);
         if promotes_all(resource) && !owner.copies {
             let text = sentence!("{name} has several primaries, but {service} has one owner", name, service);
             ctx.error("replicated-invalid", place("primaries"), text, "set copies=\"all\" for the service");

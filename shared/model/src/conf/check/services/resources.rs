@@ -260,7 +260,8 @@ fn check_load_balancers(ctx: &mut Context<'_>) {
             continue;
         };
         for Fault { line, problem } in ldirectord::parse(config).faults {
-            let (place, text) = (ctx.document.attribute_place(element, "config"), problem.text());
+            let place = ctx.document.attribute_place(element, "config");
+            let text = problem.text();
             ctx.report(
                 problem.rule(),
                 problem.severity(),
@@ -413,7 +414,8 @@ fn check_kind_notes(ctx: &mut Context<'_>) {
 fn check_nesting(ctx: &mut Context<'_>) {
     for element in tree_elements(ctx) {
         let Some(parent) = ctx.document.parent(element) else { continue };
-        let (parent_kind, kind) = (ctx.document.name(parent), ctx.document.name(element));
+        let parent_kind = ctx.document.name(parent);
+        let kind = ctx.document.name(element);
         if parent_kind == "vm" {
             let text = sentence!("a virtual machine cannot contain <{kind}>", kind);
             ctx.error("nesting-forbidden", ctx.document.place(element), text, "move it to a separate service");
@@ -511,7 +513,8 @@ fn check_shared_use(ctx: &mut Context<'_>) {
 }
 
 fn report_shared_use(ctx: &mut Context<'_>, thing: &FootprintItem, first: &LocatedResource, second: &LocatedResource) {
-    let (service, other) = (&first.service, &second.service);
+    let service = &first.service;
+    let other = &second.service;
     if service == other {
         return report_used_twice(ctx, thing, first, second);
     }

@@ -43,7 +43,8 @@ pub(super) fn lines<'t>(text: &'t str) -> Vec<Line<'t>> {
     let mut is_meant = false;
     let read = |(number, raw): (u32, &'t str)| {
         let trimmed = raw.trim();
-        let (is_indented, is_first) = (is_indented(raw), !raw.starts_with(char::is_whitespace));
+        let is_indented = is_indented(raw);
+        let is_first = !raw.starts_with(char::is_whitespace);
         // In sections, ldirectord strips comments even inside quotes.
         let cut = trimmed.split('#').next().unwrap_or_default().trim_end();
         let (name, _) = name_and_value(cut);

@@ -223,7 +223,8 @@ fn is_quoted(name: &str, value: &str) -> bool {
 
 /// Whether ldirectord ignores what follows the value.
 fn tolerates(line: &Line<'_>) -> bool {
-    let (name, rest) = (name_and_value(line.text).0, line.rest());
+    let name = name_and_value(line.text).0;
+    let rest = line.rest();
     let is_exact = SWITCHES.contains(&name) || EXACT.contains(&name);
     match line.kind {
         _ if rest.is_empty() => true,
@@ -254,7 +255,9 @@ pub fn parse(text: &str) -> Director {
                 director.note(&line, line.is_misplaced.then(|| Problem::Misplaced { name: name.to_owned() }));
                 let is_valid = is_service_address(address);
                 director.note(&line, (!is_valid).then(|| Problem::Address { address: address.to_owned() }));
-                let (address, settings, servers) = (address.to_owned(), Vec::new(), Vec::new());
+                let address = address.to_owned();
+                let settings = Vec::new();
+                let servers = Vec::new();
                 director.services.push(VirtualService { line: line.number, address, settings, servers });
             }
             Kind::OfService | Kind::Global => director.read_setting(&line),
@@ -353,7 +356,9 @@ fn read_server(line: u32, value: &str, is_out: bool) -> Option<RealServer> {
         None => (1, rest),
     };
     let is_valid = !rest.starts_with(char::is_alphanumeric) && are_server_options(options);
-    let (address, method, options) = (address.to_owned(), method.to_owned(), options.trim().to_owned());
+    let address = address.to_owned();
+    let method = method.to_owned();
+    let options = options.trim().to_owned();
     is_valid.then_some(RealServer { line, address, method, weight, options, is_out })
 }
 

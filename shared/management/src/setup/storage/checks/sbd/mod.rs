@@ -229,7 +229,8 @@ fn check_use(node: &NodeName, sbd: &NodeSbd, used: &SbdUse<'_>) -> Vec<Finding> 
 }
 
 fn check_timeouts(path: &str, disk: &SbdDisk, first: &SbdDisk, used: &SbdUse<'_>) -> Option<Finding> {
-    let (timeout, msgwait) = (disk.timeout_s, disk.msgwait_s);
+    let timeout = disk.timeout_s;
+    let msgwait = disk.msgwait_s;
     let erase = || sentence!("Remove SBD, then set it up again and erase its disks.");
     let (text, remedy) = if (timeout, msgwait) != (first.timeout_s, first.msgwait_s) {
         (sentence!("The timeouts on {path} differ from those on the first SBD disk", path), erase())

@@ -52,7 +52,8 @@ pub(super) fn check_exports(ctx: &mut Context<'_>) {
             !folder.is_empty() && exported.contains(&(&mount.service, Path::new(folder)))
         };
         let Some(mount) = uses.iter().find(|mount| is_exported(mount)) else { continue };
-        let (name, place) = (&mount.resource.name, ctx.document.place(mount.element));
+        let name = &mount.resource.name;
+        let place = ctx.document.place(mount.element);
         let has_copies = service(&mount.service).is_some_and(|service| service.copies);
         if let Some(other) = uses.iter().find(|other| has_copies || other.service != mount.service) {
             let text = sentence!(
