@@ -133,7 +133,7 @@ impl App {
         detail: impl Into<Text>,
         result: impl Into<Text>,
     ) -> Result<(), RepoError> {
-        let user: _ = who.audit_name();
+        let user = who.audit_name();
         let detail: Text = detail.into();
         let result: Text = result.into();
         tracing::info!(user, cluster, action, object, detail = &*detail, result = &*result, "audit");

@@ -185,8 +185,8 @@ fn scaled(bytes: u64, base: f64, units: [&str; 5]) -> String {
     let mut value = bytes as f64;
     let mut unit = 0;
     while value >= base && unit + 1 < units.len() {
-        value = value / base;
-        unit = unit + 1;
+        value /= base;
+        unit += 1;
     }
     let number = if value < 10.0 { format!("{value:.1}") } else { format!("{value:.0}") };
     format!("{} {}", number.trim_end_matches(".0"), units[unit])

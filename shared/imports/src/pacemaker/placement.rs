@@ -8,14 +8,14 @@ use model::sentence;
 use super::agents::{PrimitiveMapping, has_copies, is_mirror};
 use super::cib::{Cib, CloneKind};
 use super::connectivity::Connectivity;
-use super::constraints::{Constraints, Role};
+use super::constraints::{Constraints, Location, Role};
 use super::expressions::Effect;
 use super::values::{INFINITY, add_scores, switch};
 use crate::ledger::Ledger;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Placement {
-    /// For each node; `None` if the node is excluded.
+    /// In the order of `Cib::nodes`; `None` if the node is excluded.
     pub(super) scores: Vec<Option<i64>>,
     /// The connectivity targets to follow.
     pub(super) targets: BTreeSet<String>,
@@ -49,7 +49,9 @@ impl Placement {
     }
 }
 
-/// The placement of each unit. Reports the location constraints.
+const COPIES_RUN_EVERYWHERE: &str = "no effect; the copies run on all nodes of the failover domain";
+
+/// The placement of each unit, in the order of `Cib::units`. Reports the location constraints.
 pub(super) fn of_units(
     cib: &Cib,
     parts: &[PrimitiveMapping],
@@ -58,86 +60,129 @@ pub(super) fn of_units(
     ledger: &mut Ledger,
 ) -> Vec<Placement> {
     // In an opt-in cluster, a node needs a constraint before it may run a resource.
-    let start = Some(0).filter(|_| switch(cib.property("symmetric-cluster")) != Some(false));
-    let mut placements =
-        vec![Placement { scores: vec![start; cib.nodes.len()], ..Placement::default() }; cib.units.len()];
+    let is_opt_in = switch(cib.property("symmetric-cluster")) == Some(false);
+    let first_score = if is_opt_in { None } else { Some(0) };
+    let unconstrained = Placement { scores: vec![first_score; cib.nodes.len()], ..Placement::default() };
+    let mut placements = vec![unconstrained; cib.units.len()];
     for location in &constraints.locations {
-        let item = location.item;
-        let unit = &cib.units[location.unit];
+        if !has_effect(cib, parts, location, ledger) {
+            continue;
+        }
         let placement = &mut placements[location.unit];
-        let own = &parts[unit.members.clone()];
-        if unit.shape == CloneKind::Bundle || own.iter().all(|part| *part == PrimitiveMapping::Missing) {
-            ledger.refused(item, "its resource is not translated");
-            continue;
-        }
-        if own.iter().all(|part| *part == PrimitiveMapping::Elsewhere) {
-            ledger.changed(item, "no effect; fence devices and connectivity targets are used by all nodes");
-            continue;
-        }
-        if location.role == Role::Unpromoted {
-            ledger.changed(item, "no effect; the copies run on all nodes of the failover domain");
-            continue;
-        }
         match &location.effect {
             Effect::Scores(scores) => {
-                for (sum, score) in placement.scores.iter_mut().zip(scores) {
-                    *sum = score.map(|score| add_scores(sum.unwrap_or(0), score)).or(*sum);
-                }
-                let is_replicated = unit.shape == CloneKind::Promotable && !is_mirror(cib, location.unit);
-                if is_replicated && location.role == Role::Promoted && scores.iter().flatten().any(|it| *it < 0) {
-                    ledger.changed(item, "a node that must not have the primary has no copy either");
-                } else if is_replicated && scores.iter().flatten().any(|score| *score > 0) {
-                    ledger.changed(item, "part of the failover domain; the promotion score counts first");
-                } else {
-                    ledger.translated(item, "part of the failover domain");
-                }
-            }
-            Effect::Condition { score: Some(_), .. }
-                if cib.members(location.unit).iter().any(|it| has_copies(cib, it)) =>
-            {
-                ledger.changed(item, "no effect; the copies run on all nodes of the failover domain");
+                placement.add_scores(scores);
+                report_scores(cib, location, scores, ledger);
             }
             Effect::Condition { condition, score } => {
-                placement.conditions.push((condition.clone(), *score));
-                let condition = condition.text();
-                match score {
-                    None => ledger.translated(item, sentence!("the service requires {condition}", condition)),
-                    Some(_) => {
-                        ledger.changed(item, sentence!("the service prefers {condition} when it starts", condition))
-                    }
-                }
+                placement.add_condition(cib, location, (condition, *score), ledger)
             }
-            Effect::Connectivity { attributes, .. } => {
-                let targets: Option<Vec<_>> =
-                    attributes.iter().map(|name| connectivity.by_attribute.get(name)).collect();
-                let Some(targets) = targets else {
-                    ledger.refused(item, "its ping hosts are unknown");
-                    constraints.refused.push((item, location.unit));
-                    continue;
-                };
-                if cib.members(location.unit).iter().all(|member| has_copies(cib, member)) {
-                    ledger.changed(item, "no effect; copies also run on nodes that reach no target");
-                    continue;
+            Effect::Connectivity { attributes, .. } => match targets_of(connectivity, attributes) {
+                Some(targets) => placement.add_targets(cib, location, targets, ledger),
+                None => {
+                    ledger.refused(location.item, "its ping hosts are unknown");
+                    constraints.refused.push((location.item, location.unit));
                 }
-                placement.targets.extend(targets.into_iter().flatten().cloned());
-                ledger.changed(
-                    item,
-                    "the service moves to a node that reaches more targets, but does not stop if there is none",
-                );
-            }
+            },
         }
     }
-    // Pacemaker starts nothing on a node with a negative score, but stickiness can keep a resource there.
     for location in &constraints.locations {
-        let Effect::Scores(scores) = &location.effect else { continue };
-        let is_finite_negative = |score: &Option<i64>| score.is_some_and(|score| (1 - INFINITY..0).contains(&score));
-        let mut nodes = scores.iter().zip(&placements[location.unit].scores);
-        if nodes.any(|(score, sum)| is_finite_negative(score) && is_finite_negative(sum)) {
-            ledger.changed(location.item, "a node with a negative score is excluded");
+        report_negative_score(location, &placements[location.unit], ledger);
+    }
+    placements.iter_mut().for_each(Placement::exclude_negative_scores);
+    placements
+}
+
+/// Reports a constraint that has none.
+fn has_effect(cib: &Cib, parts: &[PrimitiveMapping], location: &Location, ledger: &mut Ledger) -> bool {
+    let unit = &cib.units[location.unit];
+    let are_all = |mapping: PrimitiveMapping| parts[unit.members.clone()].iter().all(|part| *part == mapping);
+    if unit.shape == CloneKind::Bundle || are_all(PrimitiveMapping::Missing) {
+        ledger.refused(location.item, "its resource is not translated");
+    } else if are_all(PrimitiveMapping::Elsewhere) {
+        ledger.changed(location.item, "no effect; fence devices and connectivity targets are used by all nodes");
+    } else if location.role == Role::Unpromoted {
+        ledger.changed(location.item, COPIES_RUN_EVERYWHERE);
+    } else {
+        return true;
+    }
+    false
+}
+
+impl Placement {
+    /// `scores`: for each node, `None` if the constraint does not mention it. A mention also opts the node in.
+    fn add_scores(&mut self, scores: &[Option<i64>]) {
+        for (sum, score) in self.scores.iter_mut().zip(scores) {
+            if let Some(score) = score {
+                *sum = Some(add_scores(sum.unwrap_or(0), *score));
+            }
         }
     }
-    for sum in placements.iter_mut().flat_map(|placement| &mut placement.scores) {
-        *sum = sum.filter(|sum| *sum >= 0);
+
+    fn add_condition(
+        &mut self,
+        cib: &Cib,
+        location: &Location,
+        (condition, score): (&Condition, Option<i64>),
+        ledger: &mut Ledger,
+    ) {
+        if score.is_some() && cib.members(location.unit).iter().any(|member| has_copies(cib, member)) {
+            return ledger.changed(location.item, COPIES_RUN_EVERYWHERE);
+        }
+        self.conditions.push((condition.clone(), score));
+        let condition = condition.text();
+        match score {
+            None => ledger.translated(location.item, sentence!("the service requires {condition}", condition)),
+            Some(_) => {
+                ledger.changed(location.item, sentence!("the service prefers {condition} when it starts", condition))
+            }
+        }
     }
-    placements
+
+    fn add_targets(&mut self, cib: &Cib, location: &Location, targets: Vec<String>, ledger: &mut Ledger) {
+        if cib.members(location.unit).iter().all(|member| has_copies(cib, member)) {
+            return ledger.changed(location.item, "no effect; copies also run on nodes that reach no target");
+        }
+        self.targets.extend(targets);
+        ledger.changed(
+            location.item,
+            "the service moves to a node that reaches more targets, but does not stop if there is none",
+        );
+    }
+
+    fn exclude_negative_scores(&mut self) {
+        for sum in &mut self.scores {
+            *sum = sum.filter(|sum| *sum >= 0);
+        }
+    }
+}
+
+/// The hosts of the ping resources that set these attributes. `None` if one is unknown.
+fn targets_of(connectivity: &Connectivity, attributes: &[String]) -> Option<Vec<String>> {
+    let mut targets = Vec::new();
+    for name in attributes {
+        targets.extend(connectivity.by_attribute.get(name)?.iter().cloned());
+    }
+    Some(targets)
+}
+
+fn report_scores(cib: &Cib, location: &Location, scores: &[Option<i64>], ledger: &mut Ledger) {
+    let is_replicated = cib.units[location.unit].shape == CloneKind::Promotable && !is_mirror(cib, location.unit);
+    if is_replicated && location.role == Role::Promoted && scores.iter().flatten().any(|score| *score < 0) {
+        ledger.changed(location.item, "a node that must not have the primary has no copy either");
+    } else if is_replicated && scores.iter().flatten().any(|score| *score > 0) {
+        ledger.changed(location.item, "part of the failover domain; the promotion score counts first");
+    } else {
+        ledger.translated(location.item, "part of the failover domain");
+    }
+}
+
+/// Pacemaker starts nothing on a node with a negative score, but stickiness can keep a resource there.
+fn report_negative_score(location: &Location, placement: &Placement, ledger: &mut Ledger) {
+    let Effect::Scores(scores) = &location.effect else { return };
+    let is_finite_negative = |score: &Option<i64>| score.is_some_and(|score| (1 - INFINITY..0).contains(&score));
+    let mut nodes = scores.iter().zip(&placement.scores);
+    if nodes.any(|(score, sum)| is_finite_negative(score) && is_finite_negative(sum)) {
+        ledger.changed(location.item, "a node with a negative score is excluded");
+    }
 }

@@ -8,7 +8,7 @@ use model::sentence;
 use model::sentence::{Sentence, Text};
 use model::status::{
     AlarmKind, CheckCode, CheckResult, CheckState, ClientCheckState, ClusterStatus, Command, FenceEvidence, FenceState,
-    Hazard, NodeTrial, ServiceStatus, UNSERVED_LIMIT_MS, with_password_advice,
+    Hazard, NodeTrial, ServiceEvidence, ServiceStatus, UNSERVED_LIMIT_MS, with_password_advice,
 };
 use model::survival::{WeakPoint, WeakPointCause};
 
@@ -19,61 +19,92 @@ use super::{Records, is_down};
 use crate::formats::commands;
 use crate::health::checks::Check;
 
-/// `known`: all other problems.
+/// `known`: all other problems. One cause is shown once, so some of them hide the problems that follow from them.
 pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Problem], now: Time) -> Vec<Problem> {
-    let has = |kinds: &[ProblemKind]| known.iter().any(|problem| kinds.contains(&problem.kind));
     let mut found = Vec::from_iter(status.services.iter().filter_map(|service| unserved(service, now)));
-    if has(&[ProblemKind::NoQuorum, ProblemKind::NodeFailed]) {
+    // During an outage, what would happen in a further one only distracts.
+    if has_any(known, &[ProblemKind::NoQuorum, ProblemKind::NodeFailed]) {
         return found;
     }
+    found.extend(silent_methods(status, records, known));
+    let hazards = status.evidence.iter().flat_map(|evidence| &evidence.hazards).map(Hazard::check);
+    found.extend(hazards.map(|check| of_check(&check, &check.text).remedies([Remedy::CheckAgain])));
+    found.dedup_by(|one, other| one.key == other.key);
+
+    // The same holds for the standbys of a service that is down.
+    let working = status.services.iter().filter(|it| !has_failed(it) || passes_a_check(it));
+    let is_accepted = |key: &str| records.acceptances.get(key).is_some_and(|one| one.until > now);
+    let mut served = Vec::new();
+    for service in working {
+        let Some(evidence) = service.evidence.as_deref() else { continue };
+        found.extend(evidence.standbys.iter().chain(&evidence.owner).flat_map(|it| of_trial(service, it, is_accepted)));
+        if service.is_served() {
+            found.extend(untested_backups(service, known));
+            served.push((service, evidence));
+        }
+    }
+    found.extend(weak_points(status, &served, known));
+    found.extend(overdue_answers(status, &served));
+    found
+}
+
+fn has_any(known: &[Problem], kinds: &[ProblemKind]) -> bool {
+    known.iter().any(|problem| kinds.contains(&problem.kind))
+}
+
+/// The fence methods that fail rgmanager's queries, unless the scheduled check of luci already reports their node.
+fn silent_methods(status: &ClusterStatus, records: &Records, known: &[Problem]) -> Vec<Problem> {
     let is_found_by_luci = |node: &NodeName| {
         let is_shown = known.iter().any(|it| it.kind == ProblemKind::Check && it.nodes.contains(node));
         is_shown && records.findings.iter().any(|(it, _)| it.check == Check::Fencing && it.node.as_ref() == Some(node))
     };
     let methods = status.evidence.iter().flat_map(|evidence| &evidence.fencing);
-    found.extend(methods.filter(|it| it.state == FenceState::Silent && !is_found_by_luci(&it.node)).map(silent));
+    methods.filter(|it| it.state == FenceState::Silent && !is_found_by_luci(&it.node)).map(silent).collect()
+}
 
-    let hazards = status.evidence.iter().flat_map(|evidence| &evidence.hazards).map(Hazard::check);
-    found.extend(hazards.map(|check| of_check(&check, &check.text).remedies([Remedy::CheckAgain])));
-    found.dedup_by(|one, other| one.key == other.key);
-    let lacks_reserve = has(&[
+/// One problem for each cause that keeps services from surviving their node, unless another problem names that cause.
+fn weak_points(
+    status: &ClusterStatus,
+    served: &[(&ServiceStatus, &ServiceEvidence)],
+    known: &[Problem],
+) -> Vec<Problem> {
+    // Each of these takes a node, a vote or the right to start away from all services.
+    let lost_reserves = [
         ProblemKind::NodeAbsent,
         ProblemKind::QuorumDevice,
         ProblemKind::Locked,
         ProblemKind::Connectivity,
         ProblemKind::Task,
-    ]);
+    ];
+    if has_any(known, &lost_reserves) {
+        return Vec::new();
+    }
     let degraded = known.iter().filter(|it| matches!(it.kind, ProblemKind::Replication | ProblemKind::ServiceDegraded));
     let degraded: BTreeSet<&ServiceName> = degraded.flat_map(|problem| &problem.services).collect();
-    let mut weak = BTreeMap::<String, WeakPoint>::new();
-    let mut unknown = BTreeMap::<String, Problem>::new();
-    for service in status.services.iter().filter(|service| !has_failed(service) || passes_a_check(service)) {
-        let Some(evidence) = &service.evidence else { continue };
-        let is_accepted = |key: &str| records.acceptances.get(key).is_some_and(|one| one.until > now);
-        found.extend(evidence.standbys.iter().chain(&evidence.owner).flat_map(|it| of_trial(service, it, is_accepted)));
-        if !service.is_served() {
+    let mut by_subject = BTreeMap::<String, WeakPoint>::new();
+    for (service, evidence) in served {
+        let Some(point) = &evidence.weak_point else { continue };
+        // A missing or silent fence method is a problem of its node, and a missing standby one of its service.
+        let lacks_method = matches!(point.cause, WeakPointCause::NoFenceMethod { .. });
+        let has_silent_method = status.evidence.as_ref().is_some_and(|it| blocking_method(it, service).is_some());
+        if lacks_method || has_silent_method || degraded.contains(&service.name) {
             continue;
         }
-        found.extend(untested_backups(service, known));
-        match &evidence.weak_point {
-            Some(WeakPoint { cause: WeakPointCause::NoFenceMethod { .. }, .. }) => {}
-            Some(_) if status.evidence.as_ref().is_some_and(|cluster| blocking_method(cluster, service).is_some()) => {}
-            Some(_) if lacks_reserve || degraded.contains(&service.name) => {}
-            Some(point) => {
-                let empty = || WeakPoint { services: Vec::new(), ..point.clone() };
-                weak.entry(subject(point, &service.name)).or_insert_with(empty).services.push(service.name.clone());
-            }
-            None if evidence.is_overdue => {
-                if let Some(problem) = missing(status, service) {
-                    unknown.entry(problem.key.clone()).or_insert(problem).services.push(service.name.clone());
-                }
-            }
-            None => {}
+        let empty = || WeakPoint { services: Vec::new(), ..point.clone() };
+        by_subject.entry(subject(point, &service.name)).or_insert_with(empty).services.push(service.name.clone());
+    }
+    by_subject.into_iter().map(|(subject, point)| weak_point(status, &subject, point)).collect()
+}
+
+/// One problem for each node whose services have had no answer for too long. A weak point is an answer.
+fn overdue_answers(status: &ClusterStatus, served: &[(&ServiceStatus, &ServiceEvidence)]) -> Vec<Problem> {
+    let mut by_key = BTreeMap::<String, Problem>::new();
+    for (service, _) in served.iter().filter(|(_, evidence)| evidence.is_overdue && evidence.weak_point.is_none()) {
+        if let Some(problem) = missing(status, service) {
+            by_key.entry(problem.key.clone()).or_insert(problem).services.push(service.name.clone());
         }
     }
-    found.extend(weak.into_iter().map(|(subject, point)| weak_point(status, &subject, point)));
-    found.extend(unknown.into_values());
-    found
+    by_key.into_values().collect()
 }
 
 fn has_failed(service: &ServiceStatus) -> bool {

@@ -166,7 +166,7 @@ impl UpdateApplication {
 
     async fn save(&self, ctx: &Context<'_>) -> Result<Text> {
         let images: Images = self.chosen(ctx).await?.images;
-        let service: _ = &self.service;
+        let service = &self.service;
         let ConfiguredProject { resource, application, .. } = self.configured(ctx).await?;
         // Another save would restart the containers, perhaps during their migration.
         let are_other_images = !self.renews() || images != self.application.images;
