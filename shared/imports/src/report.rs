@@ -104,6 +104,9 @@ pub struct Question {
     pub default: Text,
     /// How to answer it. Empty if it is settled on the nodes, or after the import.
     pub controls: Vec<Control>,
+    /// The systemd unit that it is about.
+    #[serde(skip)]
+    pub unit: Option<String>,
 }
 
 /// A checkbox or a text field that answers a question.
@@ -197,7 +200,14 @@ impl Report {
         text: impl Into<Text>,
         default: impl Into<Text>,
     ) {
-        self.questions.push(Question { rule, place, text: text.into(), default: default.into(), controls: Vec::new() });
+        self.questions.push(Question {
+            rule,
+            place,
+            text: text.into(),
+            default: default.into(),
+            controls: Vec::new(),
+            unit: None,
+        });
     }
 
     /// Changes what applies without an answer to a question, after the answer to another one.

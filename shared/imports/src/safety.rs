@@ -76,5 +76,5 @@ fn question(unfenced: &[&str], is_pair: bool, place: SourceLocation) -> Question
         ),
     };
     let default = "no fence method; the services of a failed node stay down until you run fence_ack_manual";
-    Question { rule: "fencing", place, text: text.into(), default: default.into(), controls }
+    Question { rule: "fencing", place, text: text.into(), default: default.into(), controls, unit: None }
 }

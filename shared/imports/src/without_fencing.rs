@@ -150,6 +150,7 @@ fn question(qualified: &[ServiceName], answers: &Answers, place: SourceLocation)
         services
     );
     Question {
+        unit: None,
         rule: WITHOUT_FENCING,
         place,
         text: text.into(),

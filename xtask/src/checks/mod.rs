@@ -8,6 +8,7 @@ pub(crate) mod licences;
 mod own_texts;
 mod shell;
 mod sources;
+mod statements;
 mod stories;
 mod templates;
 pub(crate) mod tidy;

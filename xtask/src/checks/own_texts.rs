@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-const PRODUCT: [&str; 4] = ["shared", "engine", "ricci", "luci"];
+use super::sources::is_of_product;
+
 /// The files that may take a sentence apart.
 const READERS: [&str; 8] = [
     "shared/model/src/sentence.rs",
@@ -21,9 +22,7 @@ const TEXTS: [&str; 4] = [".text", ".text()", ".reason", ".summary"];
 const SEARCHES: [&str; 5] = ["contains", "starts_with", "ends_with", "strip_prefix", "split_once"];
 
 pub(super) fn check(path: &Path, text: &str, complaints: &mut Vec<String>) {
-    let is_test = path.iter().any(|part| part == "tests" || part == "tests.rs" || part == "examples");
-    let is_product = PRODUCT.iter().any(|folder| path.starts_with(folder));
-    if is_test || !is_product || READERS.iter().any(|reader| path.starts_with(reader)) {
+    if !is_of_product(path) || READERS.iter().any(|reader| path.starts_with(reader)) {
         return;
     }
     let lines = text.lines().take_while(|line| *line != "#[cfg(test)]");

@@ -20,3 +20,9 @@ pub(crate) fn collect(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) -> 
     found.sort();
     Ok(())
 }
+
+/// Whether a source file is part of the product, and not of its tests.
+pub(super) fn is_of_product(path: &Path) -> bool {
+    let is_test = path.iter().any(|part| part == "tests" || part == "tests.rs" || part == "examples");
+    !is_test && ["shared", "engine", "ricci", "luci"].iter().any(|folder| path.starts_with(folder))
+}

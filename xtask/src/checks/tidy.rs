@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
 use crate::checks::sources::collect;
-use crate::checks::{boundaries, citations, layers, own_texts, stories, templates};
+use crate::checks::{boundaries, citations, layers, own_texts, statements, stories, templates};
 use crate::gate::capabilities;
 use crate::run;
 use crate::testing::programs::PROGRAMS_WITH_TESTS;
@@ -103,6 +103,7 @@ pub(crate) fn everything() -> Result<()> {
         check_programs(path, &text, &mut complaints);
         boundaries::check(path, &text, &mut complaints);
         own_texts::check(path, &text, &mut complaints);
+        statements::check(path, &text, &mut complaints)?;
         if let Ok(inside) = path.strip_prefix("engine/src") {
             engine.push((inside.to_owned(), text));
         }

@@ -92,9 +92,8 @@ fn controls(question: &Question, nodes: &[NodeName]) -> Vec<Control> {
             nodes.iter().zip(1..).map(|(node, number)| field(link_key(number), label(node))).collect()
         }
         "unit-name" => {
-            let unit = question.text.sentence().and_then(|text| text.args.get("unit")).map(ToString::to_string);
             let control = |unit: String| field(unit_key(&unit), sentence!("Unit instead of {unit}", unit).into());
-            Vec::from_iter(unit.map(control))
+            Vec::from_iter(question.unit.clone().map(control))
         }
         _ => Vec::new(),
     }

@@ -7,7 +7,7 @@ use super::dropped::{report_dropped, report_dropped_parameters};
 use super::haresources::{OCF, Resource};
 use super::links::{Link, check_address};
 use super::{address, director};
-use crate::report::{Report, SourceLocation, short};
+use crate::report::{Question, Report, SourceLocation, short};
 use model::agents::mapping;
 use model::conf::edit::{Attributes, ResourceSpec};
 use model::sentence;
@@ -323,7 +323,16 @@ fn translate_script(
     let unit = UNITS.iter().find(|(name, _)| *name == script).map_or(script, |(_, unit)| unit);
     if unit != script {
         let text = sentence!("{script}: is {unit}.service its name on your nodes?", script, unit);
-        report.ask(place, "unit-name", text, sentence!("{unit}, as on Debian", unit));
+        let default = sentence!("{unit}, as on Debian", unit).into();
+        let unit = Some(unit.to_owned());
+        report.questions.push(Question {
+            rule: "unit-name",
+            place,
+            text: text.into(),
+            default,
+            controls: Vec::new(),
+            unit,
+        });
     }
     Translation::Resource(spec("systemd", [("unit", unit)].into_iter()))
 }

@@ -47,7 +47,7 @@ fn hosts_of_heartbeat(place: SourceLocation, answers: &Answers, ledger: &mut Led
     let controls = vec![Control { key: PING_HOSTS.to_owned(), label, is_switch: false }];
     let text = "Which hosts does pingd ping? See the ping lines of ha.cf.".into();
     let default = "the rules on pingd are not translated".into();
-    ledger.report.ask_once(Question { rule: "ping-hosts", place, text, default, controls });
+    ledger.report.ask_once(Question { rule: "ping-hosts", place, text, default, controls, unit: None });
     split(answers.text(PING_HOSTS).unwrap_or_default()).take(HOSTS_MAX).map(str::to_owned).collect()
 }
 
@@ -149,7 +149,7 @@ fn addresses(ping: &Primitive, answers: &Answers, ledger: &mut Ledger) -> Vec<St
         let text = sentence!("What is the IP address of the ping host {host}?", host).into();
         let place = ledger.place(ping.item);
         let default = "the host is left out".into();
-        ledger.report.ask_once(Question { rule: "ping-address", place, text, default, controls });
+        ledger.report.ask_once(Question { rule: "ping-address", place, text, default, controls, unit: None });
     }
     addresses
 }

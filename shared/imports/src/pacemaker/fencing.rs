@@ -132,7 +132,7 @@ fn sbd_disks(primitive: &Primitive, answers: &Answers, ledger: &mut Ledger) -> O
     let text = "Which disks does SBD use? See SBD_DEVICE in /etc/sysconfig/sbd or /etc/default/sbd.".into();
     let place = ledger.place(primitive.item);
     let default = "the fence device is left out".into();
-    ledger.report.ask_once(Question { rule: "sbd-disks", place, text, default, controls: vec![control] });
+    ledger.report.ask_once(Question { rule: "sbd-disks", place, text, default, controls: vec![control], unit: None });
     answers.text(SBD_DISKS).map(|disks| disks.replace(';', ","))
 }
 

@@ -1,14 +1,12 @@
 //! Fast failure detection: where it applies, and the event that records it
 //! (docs/operating/fencing.md#fast-failure-detection). rgmanager carries it out; luci reads the event.
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-
 use crate::conf::cluster::links::port;
 use crate::conf::types::{Conf, FenceInstance, Node};
 use crate::ids::NodeName;
 use crate::sentence;
 use crate::sentence::Sentence;
+pub use crate::status::{Detection, Evidence};
 
 /// With a shorter token timeout, the answer of a fence device comes too close to corosync's own membership change.
 /// Forcing a gather during that change can drop healthy nodes.
@@ -41,26 +39,6 @@ pub fn heartbeat_port(conf: &Conf) -> Option<u16> {
 pub fn short_consensus_ms(conf: &Conf, remaining: usize) -> u64 {
     let join_ms = conf.totem.join_ms.filter(|ms| *ms > 0).unwrap_or(JOIN_MS).max(JOIN_MS);
     if remaining > 1 { join_ms.saturating_mul(2) } else { join_ms }
-}
-
-/// What makes a failure certain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-#[schemars(rename = "FailureEvidence")]
-pub enum Evidence {
-    /// The node is silent, and its fence devices have changed from "on" to "off".
-    PowerOff,
-    /// The node has reported that its corosync died.
-    CorosyncDied,
-}
-
-/// How a failure was detected before corosync's timeouts. An event `node-lost` without it follows those timeouts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "EarlyDetection")]
-pub struct Detection {
-    pub evidence: Evidence,
-    /// Time from the failure to the event.
-    pub after_ms: u64,
 }
 
 impl Detection {

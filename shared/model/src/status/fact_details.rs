@@ -3,7 +3,6 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::detection::fast_detection::Detection;
 use crate::ids::NodeName;
 use crate::rhel6_text::ServiceState;
 
@@ -36,4 +35,24 @@ pub struct LossDetail {
     pub by_hand: bool,
     /// Set if luci has missed the failure: the time since it last saw the node running.
     pub unseen_ms: Option<u64>,
+}
+
+/// What makes a failure certain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "FailureEvidence")]
+pub enum Evidence {
+    /// The node is silent, and its fence devices have changed from "on" to "off".
+    PowerOff,
+    /// The node has reported that its corosync died.
+    CorosyncDied,
+}
+
+/// How a failure was detected before corosync's timeouts. An event `node-lost` without it follows those timeouts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EarlyDetection")]
+pub struct Detection {
+    pub evidence: Evidence,
+    /// Time from the failure to the event.
+    pub after_ms: u64,
 }

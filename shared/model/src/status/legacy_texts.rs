@@ -1,10 +1,9 @@
 //! Reads the English texts of earlier releases, whose members and stored rows lack the typed fields. No other code
 //! reads our own texts. The wording here is that of those releases, and never changes.
 
-use super::fact_details::{FactDetail, LossDetail};
+use super::fact_details::{Detection, Evidence, FactDetail, LossDetail};
 use super::facts::FactKind;
 use super::services::Failure;
-use crate::detection::fast_detection::{Detection, Evidence};
 use crate::ids::Time;
 use crate::rhel6_text::ServiceState;
 use crate::sentence::{Sentence, Text, Value};

@@ -42,7 +42,7 @@ pub use evidence::{
     ClusterEvidence, FenceEvidence, FenceState, Hazard, LastServed, NodeTrial, ServiceEvidence, UNSERVED_LIMIT_MS,
     failed_trial,
 };
-pub use fact_details::{FactDetail, LossDetail};
+pub use fact_details::{Detection, Evidence, FactDetail, LossDetail};
 pub use facts::{Fact, FactKind, FactSeverity, Placement, Reason, Subject};
 pub use fencing::{
     FENCE_PROOF_LIFE_MS, FenceAttempt, FenceConfirmationKind, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict,

@@ -4,7 +4,7 @@ use engine::{Decision, Message, why};
 use model::ids::{NodeId, NodeName, ServiceName, Time};
 use model::placement::why::{Assumption, NodeEligibility, Test, TestOutcome};
 use model::rhel6_text::ServiceState;
-use model::status::{AddressReason, ClusterStatus, CopyStatus, Reason, ServiceStatus};
+use model::status::{AddressReason, ClusterStatus, CopyStatus, Fact, FactKind, Reason, ServiceStatus, legacy_texts};
 
 use super::progress;
 use crate::sim::Sim;
@@ -37,6 +37,17 @@ impl Sim {
             self.violate(|| {
                 format!("n{id} starts {service} on n{on}, but explains that it may not run there: {explanation:?}")
             });
+        }
+    }
+
+    /// A console reads the typed detail of an event. It must say what an earlier console reads from the text.
+    pub(crate) fn check_detail(&mut self, fact: &Fact) {
+        // The daemon adds the detail of a loss. Only a failure with a reason is an outage.
+        let is_exempt =
+            fact.kind == FactKind::NodeLost || (fact.kind == FactKind::ResourceFailed && fact.reason.is_none());
+        let of_text = legacy_texts::fact_detail(fact.kind, &fact.text).filter(|_| !is_exempt);
+        if of_text.is_some() && of_text != fact.detail {
+            self.violate(|| format!("the event \"{}\" has the detail {:?}", fact.text, fact.detail));
         }
     }
 

@@ -221,6 +221,7 @@ impl Sim {
 
     fn publish(&mut self, id: NodeId, fact: Fact) {
         self.check_target_move(id, &fact);
+        self.check_detail(&fact);
         if fact.kind == FactKind::StoppedForeign {
             self.histories_lost = true;
         }
