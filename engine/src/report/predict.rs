@@ -90,6 +90,8 @@ pub(super) struct Simulation<'a> {
     losses: BTreeMap<NodeId, LossDetection>,
     pub(super) ring: Vec<NodeId>,
     pub(super) fencing: FencingProgress,
+    /// Starts take longer than stops. Otherwise both end at the same moment.
+    pub(super) stops_end_first: bool,
     steps: Vec<Fact>,
 }
 
@@ -108,6 +110,7 @@ impl<'a> Simulation<'a> {
             losses: engine.losses.clone(),
             ring: engine.ring.members.clone(),
             fencing: FencingProgress::default(),
+            stops_end_first: false,
             steps: Vec::new(),
         }
     }
@@ -369,10 +372,8 @@ impl<'a> Simulation<'a> {
             Some((preparation.on, report))
         });
         let mut due: Vec<(NodeId, Report)> = prepared.chain(due).collect();
-        // Beside a lost node, a copy that has stopped cannot start again. So the worst order is: stops end first.
         let is_stop = |(_, report): &(NodeId, Report)| report.outcome == ReportOutcome::Stopped;
-        let is_race = !self.state.lost.is_empty() && !self.conf.services_with_copies().is_empty();
-        if is_race && (reported || due.iter().any(is_stop)) {
+        if self.stops_end_first && (reported || due.iter().any(is_stop)) {
             due.retain(is_stop);
         }
         for (owner, report) in due {

@@ -123,7 +123,7 @@ impl Sim {
         // assumes that the service addresses are on the link that fails.
         let is_uncertain = (is_split && (!self.broken_devices.is_empty() || self.network.survives_splits))
             || (has_two_sides && !world.can_merge())
-            || has_racing_copies(&conf);
+            || has_racing_dependents(&conf);
         if has_two_sides {
             world.heal_network();
             outcome = &outcome & &world.final_outcome(&conf, &served, &expected);
@@ -290,10 +290,9 @@ impl Sim {
     }
 }
 
-/// Whether a copy is kept if the services that need it stop more slowly than its dependency fails over.
-fn has_racing_copies(conf: &Conf) -> bool {
-    let follows = |service: &&Service| service.copies && service.depend.iter().any(|it| conf.skips_fencing(it));
-    conf.services.iter().filter(follows).any(|copy| conf.services.iter().any(|user| user.needs.contains(&copy.name)))
+/// Whether the stop of a service races with the failover of its dependency.
+fn has_racing_dependents(conf: &Conf) -> bool {
+    conf.services.iter().flat_map(|service| &service.depend).any(|needed| conf.skips_fencing(needed))
 }
 
 /// Each failure once.
