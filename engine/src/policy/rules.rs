@@ -138,7 +138,9 @@ impl ServiceView<'_> {
     /// Removes the nodes that other services need for their start. Returns the wait for one of those.
     pub(super) fn keep_clear(&self, service: &Service, ranked: &mut Vec<Rank>, load: &Load<'_>) -> Option<Wait> {
         let queue = self.queue(load);
-        let starts = queue.claims(self.name).chain(queue.awaited_room(service));
+        // A request is made only once, so it causes no loop.
+        let rooms = queue.awaited_room(service).filter(|_| self.record.order.is_none());
+        let starts = queue.claims(self.name).chain(rooms);
         let starts = starts.map(|(other, node)| (Wait::Start(other.clone()), node));
         let moves = self.prepared_exclusive_moves(load).map(|(other, node)| (Wait::Move(other.clone()), node));
         let mut wait = None;
