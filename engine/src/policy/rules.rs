@@ -154,10 +154,10 @@ impl ServiceView<'_> {
     }
 
     /// For a service that is down anyway: the nodes on which exclusive services are prepared. Its start would end such
-    /// a move, although it may have the node only because that move keeps a third service away.
+    /// a move, and its next stop would begin the move again, without end.
     fn prepared_exclusive_moves(&self, load: &Load<'_>) -> impl Iterator<Item = (&ServiceName, NodeId)> {
         let is_down = self.record.state == ServiceState::Stopped && self.record.order.is_none();
-        let others = self.conf.exclusive_services().iter().filter(move |_| is_down && self.conf.has_rules(self.name));
+        let others = self.conf.exclusive_services().iter().filter(move |_| is_down);
         others.filter_map(move |other| {
             let record = self.state.services.get(other).filter(|it| it.owner.is_some() && it.copies.next.is_some())?;
             load.note_asked();

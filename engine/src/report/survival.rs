@@ -55,8 +55,10 @@ struct Trial {
 /// The cluster after a failure: no side without quorum, and two if a split leaves both halves running.
 struct Aftermath<'a> {
     sides: Vec<Simulation<'a>>,
-    /// A service must also run in these: after the sides of a split have merged, and with other times of the agents.
-    variants: Vec<Simulation<'a>>,
+    /// After a split: the cluster when its sides have merged again.
+    reunited: Option<Simulation<'a>>,
+    /// The same failure with other times of the agents. A service must survive both.
+    variant: Option<Box<Self>>,
 }
 
 impl<'a> Aftermath<'a> {
@@ -64,16 +66,19 @@ impl<'a> Aftermath<'a> {
     fn serves(&self, name: &ServiceName) -> bool {
         let count = self.sides.iter().filter(|side| serves(side, name)).count();
         let survives_split = count > 0 && (count == self.sides.len() || sides_merge(&self.sides));
-        survives_split && self.variants.iter().all(|variant| runs(variant, name))
+        survives_split
+            && self.reunited.as_ref().is_none_or(|reunited| runs(reunited, name))
+            && self.variant.as_ref().is_none_or(|variant| variant.serves(name))
     }
 
     /// The side that explains why a service is down.
     fn side_without(&self, name: &ServiceName) -> Option<&Simulation<'a>> {
         let is_owner = |side: &&Simulation<'_>| runs(side, name);
-        let variant = self.variants.iter().find(|variant| !runs(variant, name));
-        variant
-            .filter(|_| self.sides.iter().any(|side| serves(side, name)))
-            .or_else(|| self.sides.iter().filter(|side| !serves(side, name)).max_by_key(is_owner))
+        if let Some(variant) = self.variant.as_ref().filter(|variant| !variant.serves(name)) {
+            return variant.side_without(name);
+        }
+        let reunited = self.reunited.as_ref().filter(|_| self.sides.iter().any(|side| serves(side, name)));
+        reunited.or_else(|| self.sides.iter().filter(|side| !serves(side, name)).max_by_key(is_owner))
     }
 }
 
@@ -270,10 +275,7 @@ impl Engine {
         if has_dependents_without_fencing(&before.conf) {
             let mut slow_starts = before.clone();
             slow_starts.stops_end_first = true;
-            let other = self.predict_trial(&slow_starts, trial, &faults);
-            // Of two sides, only one need serve.
-            let only_side = other.sides.first().filter(|_| other.sides.len() == 1).cloned();
-            after.variants.extend(only_side.into_iter().chain(other.variants));
+            after.variant = Some(Box::new(self.predict_trial(&slow_starts, trial, &faults)));
         }
         after
     }
@@ -281,17 +283,17 @@ impl Engine {
     fn predict_trial<'a>(&self, before: &Simulation<'a>, trial: &Trial, faults: &FenceFaults) -> Aftermath<'a> {
         if matches!(trial.fault, Fault::Link { .. }) && !has_second_link(&before.conf) {
             let sides = self.sides_of_split(before, faults);
-            let variants = Vec::from_iter(after_reunion(before, &sides));
-            return Aftermath { sides, variants };
+            let reunited = after_reunion(before, &sides);
+            return Aftermath { sides, reunited, variant: None };
         }
         let mut after = before.clone();
         after.lose_all(&trial.lost);
         let has_witness = !matches!(trial.fault, Fault::Witness { .. });
         if after.state.members.is_empty() || !self.keeps_quorum(&after.conf, &after.ring, has_witness) {
-            return Aftermath { sides: Vec::new(), variants: Vec::new() };
+            return Aftermath { sides: Vec::new(), reunited: None, variant: None };
         }
         after.settle(faults);
-        Aftermath { sides: vec![after], variants: Vec::new() }
+        Aftermath { sides: vec![after], reunited: None, variant: None }
     }
 }
 

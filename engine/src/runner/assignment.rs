@@ -200,7 +200,8 @@ pub(crate) fn assignment(
     let Some(record) = state.services.get(name) else { return Assignment::Foreign };
     if record.owner != Some(me) {
         let stays = state.members.get(&me).is_some_and(|member| member.clean && !member.leaving);
-        if stays && record.copies.is_prepared_on(me) {
+        // A move that was decided just before the service got `copies="all"` does not take place.
+        if stays && record.copies.is_prepared_on(me) && !conf.services_with_copies().contains(name) {
             return Assignment::Prepare(record.epoch);
         }
         return state.copy_task(conf, name, me).map_or(Assignment::Foreign, Assignment::Copy);

@@ -230,8 +230,19 @@ impl Sim {
     pub(crate) fn note_start_without_fencing(&mut self, id: NodeId, run: &Run) {
         self.begin_to_watch_holders();
         let Some(epoch) = self.epoch_of(id, run) else { return };
+        self.note_separated_start(id, &run.instance, epoch);
+    }
+
+    /// The agents of a start that `id` decides may begin only later, when those of an earlier stop have ended.
+    pub(crate) fn note_decided_start(&mut self, id: NodeId, service: &ServiceName, (on, epoch): (NodeId, Epoch)) {
+        if self.skips_fencing(id, service) {
+            self.note_separated_start(on, &self.instance_of(id, service), Epoch(epoch.0 + 1));
+        }
+    }
+
+    fn note_separated_start(&mut self, id: NodeId, instance: &ServiceName, epoch: Epoch) {
         let others = Vec::from_iter(self.nodes.keys().copied().filter(|other| self.are_separated(id, *other)));
-        self.network.separated_starts.extend(others.into_iter().map(|other| (id, other, run.instance.clone(), epoch)));
+        self.network.separated_starts.extend(others.into_iter().map(|other| (id, other, instance.clone(), epoch)));
     }
 
     fn epoch_of(&self, id: NodeId, run: &Run) -> Option<Epoch> {

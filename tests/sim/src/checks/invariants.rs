@@ -150,6 +150,8 @@ impl Sim {
             Some(record)
                 if (record.is_in_use() || promotes)
                     && state.zip(conf).is_some_and(|it| keeps_ready(it.0, &it.1, service, id)) => {}
+            // The start of a copy continues while its node rejoins after a split, and has no state.
+            None if self.daemon(id).is_some_and(|it| it.quorate_told && it.engine.replicated().is_none()) => {}
             _ => self.violate(|| format!("n{id} starts {} of {service}, which does not move there", run.resource.name)),
         }
     }

@@ -17,7 +17,8 @@ impl Sim {
     /// If a node decides to start a service, its own explanation must allow the service on the target node.
     pub(crate) fn check_reasons(&mut self, id: NodeId, message: &Message) {
         let Message::Decide(decide) = message else { return };
-        let Decision::Start { service, on, .. } = &decide.decision else { return };
+        let Decision::Start { service, on, epoch } = &decide.decision else { return };
+        self.note_decided_start(id, service, (*on, *epoch));
         let Some(daemon) = self.daemon(id) else { return };
         let Some(explanation) = daemon.engine.explain(self.time_on(id), service) else {
             return self.violate(|| format!("n{id} starts {service} and cannot explain it"));
