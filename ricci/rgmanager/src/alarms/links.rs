@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use machine::links;
-use machine::netlink::Link;
 use model::ids::{NodeId, NodeName, Time};
 use model::rhel6_text::shell_word;
 use model::sentence;
@@ -18,42 +17,70 @@ const DOWN_MS: u64 = 10_000;
 #[derive(Debug, Default)]
 pub(crate) struct DeadLinks(BTreeMap<(u8, NodeId), Time>);
 
+/// A link of this node that has been down for `DOWN_MS`.
+struct LinkOutage<'a> {
+    number: u8,
+    /// This node's address on the link.
+    address: &'a str,
+    /// The nodes that it does not reach.
+    others: Vec<&'a str>,
+}
+
 impl DeadLinks {
     /// One alarm per link number.
     pub(crate) fn alarms(&mut self, now: Time, local: &NodeName, nodes: &[NodeLinks]) -> Vec<Alarm> {
         let before = std::mem::take(&mut self.0);
-        let mut lasting: BTreeMap<u8, (&str, Vec<&str>)> = BTreeMap::new();
+        let mut outages = BTreeMap::new();
         for node in nodes.iter().filter(|node| node.reachable && !node.is_local) {
             for link in node.links.iter().filter(|link| !link.connected) {
-                let since = before.get(&(link.number, node.node)).copied().unwrap_or(now);
-                self.0.insert((link.number, node.node), since);
+                let number = link.number;
+                let since = before.get(&(number, node.node)).copied().unwrap_or(now);
+                self.0.insert((number, node.node), since);
                 if now.since_ms(since) >= DOWN_MS {
+                    let outage = LinkOutage { number, address: &link.from_address, others: Vec::new() };
                     let name = node.name.as_ref().map_or(link.to_address.as_str(), NodeName::as_str);
-                    lasting.entry(link.number).or_insert((&link.from_address, Vec::new())).1.push(name);
+                    outages.entry(number).or_insert(outage).others.push(name);
                 }
             }
         }
-        let alarm = |(number, (address, others)): (u8, (&str, Vec<&str>))| {
-            let (node, others) = (local, others.join(", "));
-            let cause = sentence!("Link {number} from {node} to {others} is down", number, node, others);
-            let interface = address.parse().ok().and_then(|address| links::find(address).ok());
-            Alarm::new(AlarmKind::LinkDown, cause, remedy(local, (number, address), interface), now)
-        };
-        lasting.into_iter().map(alarm).collect()
+        outages
+            .values()
+            .map(|outage| Alarm::new(AlarmKind::LinkDown, outage.cause(local), outage.remedy(local), now))
+            .collect()
     }
 }
 
-/// `interface`: the one that has this node's address of the link, if the kernel was asked.
-fn remedy(host: &NodeName, (number, address): (u8, &str), interface: Option<Option<Link>>) -> Sentence {
-    match interface {
-        Some(None) => sentence!("No network interface of {node} has its address {address}.", node = host, address),
-        Some(Some(link)) if !link.is_up() => Alarm::remedy_with(
-            sentence!("Its interface is switched off. Run on {host}:", host),
-            format!("ip link set {} up", shell_word(&link.name)),
-        ),
-        Some(Some(link)) if !link.works() => {
-            sentence!("{interface} of {host} has no carrier. Check its cable and switch.", interface = link.name, host)
+impl LinkOutage<'_> {
+    fn cause(&self, node: &NodeName) -> Sentence {
+        sentence!(
+            "Link {number} from {node} to {others} is down",
+            number = self.number,
+            node,
+            others = self.others.join(", ")
+        )
+    }
+
+    /// Names the fault if it is on this node.
+    fn remedy(&self, host: &NodeName) -> Sentence {
+        let Self { number, address, .. } = self;
+        let check_all =
+            sentence!("Check the network interface, cable and switch of link {number} on these nodes.", number);
+        let Ok(own) = address.parse() else { return check_all };
+        let Ok(interface) = links::find(own) else { return check_all };
+        let Some(interface) = interface else {
+            return sentence!("No network interface of {node} has its address {address}.", node = host, address);
+        };
+        if !interface.is_up() {
+            let advice = sentence!("Its interface is switched off. Run on {host}:", host);
+            Alarm::remedy_with(advice, format!("ip link set {} up", shell_word(&interface.name)))
+        } else if !interface.works() {
+            sentence!(
+                "{interface} of {host} has no carrier. Check its cable and switch.",
+                interface = interface.name,
+                host
+            )
+        } else {
+            check_all
         }
-        _ => sentence!("Check the network interface, cable and switch of link {number} on these nodes.", number),
     }
 }

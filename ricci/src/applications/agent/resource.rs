@@ -16,7 +16,7 @@ use super::budget::Budget;
 use super::docker_compose::{self, QUERY_WAIT};
 use super::last_start::ProjectRecord;
 use super::launch::Action;
-use super::states::{ContainerObservation, State, expected, observe};
+use super::states::{ContainerObservation, ExpectedService, State, expected, observe};
 use super::{by_hand, deployment, images, repairs, store, trial, volumes};
 
 const SUCCESS: u8 = 0;
@@ -176,13 +176,13 @@ async fn monitor(action: &Action<'_>, mut record: ComposeRecord) -> Result<()> {
 async fn correct(action: &Action<'_>, record: &mut ComposeRecord, all: &[ContainerObservation]) -> Result<bool> {
     let application = action.application;
     let mut missing = expected(application, record);
-    missing.retain(|(it, _)| {
+    missing.retain(|ExpectedService { part: it, .. }| {
         it.replicas > 0 && !it.may_end && all.iter().all(|own| own.container.label(SERVICE) != it.name)
     });
     let is_replaced = all.iter().any(|seen| by_hand::is_replacement(seen, record));
     let others = all.iter().filter(|seen| compose::is_by_hand(&seen.container));
     let others = others.map(|seen| format!("{}/{}", seen.container.id, seen.has_started()));
-    let now = Vec::from_iter(others.chain(missing.iter().map(|(it, _)| it.name.clone()))).join(" ");
+    let now = Vec::from_iter(others.chain(missing.iter().map(|it| it.part.name.clone()))).join(" ");
     // The user's command may still be at work.
     if record.changing.replace(now.clone()).unwrap_or_default() != now {
         record.changed_at = if is_replaced { Some(uptime()) } else { record.changed_at };
@@ -206,8 +206,8 @@ async fn correct(action: &Action<'_>, record: &mut ComposeRecord, all: &[Contain
         docker_compose::log(application, "cluster.conf names other images; creating the containers again").await;
         return Ok(true);
     }
-    missing.sort_by_key(|(_, is_needed)| !is_needed);
-    for (part, is_needed) in missing.iter().filter(|_| !is_at_work) {
+    missing.sort_by_key(|it| !it.is_needed);
+    for ExpectedService { part, is_needed } in missing.iter().filter(|_| !is_at_work) {
         if *is_needed {
             let cause = format!("the container of {} was removed", part.name);
             return repairs::count(application, record, &part.name, &cause).await.map(|()| true);

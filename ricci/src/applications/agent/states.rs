@@ -58,30 +58,56 @@ pub(crate) struct ContainerObservation {
     pub(crate) is_needed: bool,
 }
 
-/// The services that were started, and whether clients need each to keep running.
-pub(super) fn expected(application: &Application, record: &ComposeRecord) -> Vec<(ComposeService, bool)> {
-    let needed = record.project.as_ref().map(|project| selection::needed(project, application));
-    let all = record.parts.iter().map(|(name, &ExpectedContainers { replicas, may_end })| {
-        let part = record.project.as_ref().and_then(|it| it.part(name)).cloned().unwrap_or_default();
+/// A Compose service that the cluster has started. Two things are decided about it:
+///
+/// | it is | `is_needed` | `part.may_end` |
+/// |---|---|---|
+/// | a job, such as a migration | no | yes |
+/// | listed in the attribute `needed` | yes | no |
+/// | any other | only if that attribute is empty and clients depend on it | as its Compose file says |
+pub(super) struct ExpectedService {
+    pub(super) part: ComposeService,
+    /// Its failure is a failure of the cluster's service.
+    pub(super) is_needed: bool,
+}
+
+pub(super) fn expected(application: &Application, record: &ComposeRecord) -> Vec<ExpectedService> {
+    let project = record.project.as_ref();
+    let needed = project.map(|project| selection::needed(project, application));
+    let mut all = Vec::new();
+    for (name, &ExpectedContainers { replicas, may_end }) in &record.parts {
+        let described = project.and_then(|project| project.part(name)).cloned().unwrap_or_default();
+        let mut part = ComposeService { name: name.clone(), replicas, ..described };
         let is_job = part.is_awaited || application.jobs.contains(name);
-        let is_needed = !is_job && needed.as_ref().is_none_or(|needed| needed.contains(name));
-        let may_end = is_job || (may_end && !application.needed.contains(name));
-        (ComposeService { name: name.clone(), replicas, may_end, ..part }, is_needed)
-    });
-    all.collect()
+        if is_job {
+            part.may_end = true;
+            all.push(ExpectedService { part, is_needed: false });
+        } else {
+            part.may_end = may_end && !application.needed.contains(name);
+            // A record without its project does not say what clients depend on.
+            let is_needed = needed.as_ref().is_none_or(|needed| needed.contains(name));
+            all.push(ExpectedService { part, is_needed });
+        }
+    }
+    all
 }
 
 /// The containers of the application, without those of `docker compose run`.
 pub(crate) async fn observe(application: &Application, record: &ComposeRecord) -> Result<Vec<ContainerObservation>> {
-    let (expected, mut all) = (expected(application, record), Vec::new());
-    for container in
-        super::docker_compose::containers(application).await?.into_iter().filter(|it| !compose::is_one_off(it))
-    {
+    let expected = expected(application, record);
+    let containers = super::docker_compose::containers(application).await?;
+    let mut all = Vec::new();
+    for container in containers.into_iter().filter(|it| !compose::is_one_off(it)) {
         let Some(details) = docker::details(&container.id).await? else { continue };
-        let (part, is_needed) = expected.iter().find(|(it, _)| it.name == container.label(SERVICE)).cloned().unzip();
+        let service = expected.iter().find(|it| it.part.name == container.label(SERVICE));
+        let part = service.map(|service| service.part.clone());
+        let is_needed = service.is_some_and(|service| service.is_needed);
         let state = State::of(&details, part.as_ref().is_none_or(|part| part.may_end));
-        let seen = ContainerObservation { container, details, state, part, is_needed: is_needed == Some(true) };
-        all.push(if seen.is_between_rounds() { ContainerObservation { state: State::Finished, ..seen } } else { seen });
+        let mut observation = ContainerObservation { container, details, state, part, is_needed };
+        if observation.is_between_rounds() {
+            observation.state = State::Finished;
+        }
+        all.push(observation);
     }
     Ok(all)
 }

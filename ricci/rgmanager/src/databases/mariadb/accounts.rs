@@ -127,10 +127,10 @@ impl Mariadb {
     /// Returns when only the accounts that the job admits can stream.
     pub(super) async fn admit(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         let wanted: Admission = (replication_password(ctx)?, locks(&ctx.job));
-        if self.admitted.as_ref() == Some(&wanted) {
+        if self.applied.admitted.as_ref() == Some(&wanted) {
             return Ok(());
         }
-        self.admitted = None;
+        self.applied.admitted = None;
         let (hash, locks) = (hash(&wanted.0), &wanted.1);
         let own = "RLIKE '^rgmanager_(replication|[0-9]+(_sync)?)$'";
         let present = self.ask(files, &format!("{ACCOUNTS} WHERE Host = '%' AND User {own}")).await?;
@@ -146,7 +146,7 @@ impl Mariadb {
                 self.ask(files, &format!("CREATE USER IF NOT EXISTS {user} ACCOUNT LOCK")).await?;
             }
             // Earlier releases granted less.
-            if row.is_none() || !self.has_granted {
+            if row.is_none() || !self.applied.has_granted {
                 let privileges = if user == REPLICATOR { READ_PRIVILEGES } else { "REPLICATION SLAVE" };
                 self.ask(files, &format!("GRANT {privileges}, CONNECTION ADMIN ON *.* TO {user}")).await?;
             }
@@ -156,7 +156,7 @@ impl Mariadb {
                 self.ask(files, &format!("ALTER USER {user} IDENTIFIED BY PASSWORD '{hash}' {options}")).await?;
             }
         }
-        self.has_granted = true;
+        self.applied.has_granted = true;
         let sessions = format!("SELECT DISTINCT User FROM information_schema.processlist WHERE User {own}");
         let patience = PollDeadline::new(ANSWER_WAIT, "disconnect a standby");
         loop {
@@ -170,7 +170,7 @@ impl Mariadb {
             }
             patience.pause().await?;
         }
-        self.admitted = Some(wanted);
+        self.applied.admitted = Some(wanted);
         Ok(())
     }
 

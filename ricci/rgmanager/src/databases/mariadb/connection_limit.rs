@@ -44,10 +44,10 @@ impl Files {
 
 impl Mariadb {
     pub(super) async fn keep_connection_free(&mut self, files: &Files) -> DriverResult<()> {
-        if self.limit_checked.is_some_and(|at| at.elapsed() < CHECK_EVERY) {
+        if self.applied.limit_checked.is_some_and(|at| at.elapsed() < CHECK_EVERY) {
             return Ok(());
         }
-        self.limit_checked = Some(Instant::now());
+        self.applied.limit_checked = Some(Instant::now());
         let present = self.count(files, LIMIT, "n").await?;
         let configured = files.configured_connections(present).unwrap_or(present);
         let in_force = match self.count(files, CONNECTED, "Value").await? > configured {

@@ -36,20 +36,25 @@ fn is_harmless(info: &str) -> bool {
 impl Mariadb {
     /// The state of the binary log, after such statements are removed from that of a standby with a source.
     pub(super) async fn tidy_log(&mut self, files: &Files) -> DriverResult<Log> {
-        let is_due = self.has_source && self.bookmark.as_ref().is_none_or(|it| it.at.elapsed() >= BOOKMARK_EVERY);
+        let is_due = self.standby.has_source
+            && self.standby.bookmark.as_ref().is_none_or(|it| it.at.elapsed() >= BOOKMARK_EVERY);
         let end = if is_due { self.ask(files, "SHOW MASTER STATUS").await?.pop() } else { None };
         let mut log = self.log(files).await?;
         if let Some(end) = end.filter(|_| !log.history.has_local_writes()) {
             let (file, position) = (end.text("File").to_owned(), end.number("Position").unwrap_or(START));
-            self.bookmark = Some(BinlogCheckpoint { file, position, at: Instant::now() });
+            self.standby.bookmark = Some(BinlogCheckpoint { file, position, at: Instant::now() });
         }
         // A script can run the next statement meanwhile.
         for _ in 0..PAGES_MAX {
-            if log.has_term || self.has_vouched || !log.history.has_local_writes() || self.written == log.history {
+            if log.has_term
+                || self.standby.has_vouched
+                || !log.history.has_local_writes()
+                || self.standby.written == log.history
+            {
                 break;
             }
             if !Box::pin(self.forget_maintenance(files, &log.history)).await? {
-                self.written = log.history.clone();
+                self.standby.written = log.history.clone();
                 break;
             }
             log = self.log(files).await?;
@@ -72,7 +77,7 @@ impl Mariadb {
         self.ask(files, "STOP SLAVE SQL_THREAD").await?;
         if self.log(files).await?.history == *history {
             tracing::info!("{}: removing statements that change no data from the history of this standby", files.unit);
-            self.bookmark = None;
+            self.standby.bookmark = None;
             self.ask(files, "RESET MASTER").await?;
             // This fails after another local statement. `gtid_slave_pos` has the position, too.
             drop(self.ask(files, &format!("SET GLOBAL gtid_binlog_state = '{}'", clean.state())).await);

@@ -87,35 +87,66 @@ impl PollDeadline {
     }
 }
 
-/// Everything here can be found again after a restart of the daemon.
+/// What the driver remembers between two looks at the server. The role of the server is not here: each look reads it.
+/// Everything can be found again after a restart of the daemon, and is forgotten when the server starts.
 #[derive(Default)]
 pub(super) struct Mariadb {
     /// With the attribute `directory` for which it was found.
     layout: Option<(Option<String>, Layout)>,
     files: Option<Files>,
     session: Option<Session>,
+    /// The driver has seen the server end.
     is_down: bool,
     /// The settings of cluster.conf, the valid ones of them, and why the others are ignored.
     checked: Option<(Settings, (Settings, Vec<String>))>,
+    applied: AppliedSettings,
+    standby: StandbyMemory,
+    primary: PrimaryMemory,
+    findings: Findings,
+}
+
+/// What the running server has already been told, so that it is not repeated at each look.
+#[derive(Default)]
+struct AppliedSettings {
     configured: Option<Database>,
     admitted: Option<accounts::Admission>,
+    /// The accounts for replication have their privileges.
+    has_granted: bool,
+    /// When `max_connections` was last adjusted.
+    limit_checked: Option<Instant>,
+}
+
+#[derive(Default)]
+struct StandbyMemory {
     /// What an incomplete standby must receive.
     goal: Option<History>,
+    /// When its logs and accounts were last tended.
     tended: Option<Instant>,
     /// The standby has a source, which can lock its account at any time.
     has_source: bool,
     /// The stream flows, and the source has the writes of other servers with which the log of this standby ends.
     has_vouched: bool,
+    /// From where the binary log is searched for local writes.
     bookmark: Option<maintenance::BinlogCheckpoint>,
     /// A history whose local writes may have changed data.
     written: History,
+    progress: ReplayProgress,
+}
+
+#[derive(Default)]
+struct PrimaryMemory {
+    /// The queries of each standby's position.
     probes: BTreeMap<NodeName, Probe>,
     /// False for a primary that an earlier daemon has promoted, until its standbys have been queried.
     knows_standbys: bool,
+    /// The commit that was waiting for a standby at the last look.
     waiting: Option<WaitingCommit>,
-    has_granted: bool,
-    limit_checked: Option<Instant>,
-    progress: ReplayProgress,
+}
+
+/// What the driver has found out about the server, and reports.
+#[derive(Default)]
+struct Findings {
+    /// When the variables and views were last read.
     surveyed: Option<Instant>,
     /// A variable other than `read_only` that makes the server refuse writes.
     read_only_variable: Option<String>,
@@ -195,13 +226,13 @@ impl Mariadb {
         if matches!(scheduler.as_deref(), Some("on" | "1")) {
             faults.push("the event scheduler is off, because events would write to standbys".into());
         }
-        faults.extend(self.placeholders.iter().flatten().map(|view| {
+        faults.extend(self.findings.placeholders.iter().flatten().map(|view| {
             format!("the view {view} was broken, so this copy lacks its definition; drop or replace it on the primary")
         }));
-        faults.extend(self.volatile_table.iter().map(|table| {
+        faults.extend(self.findings.volatile_table.iter().map(|table| {
             format!("the MEMORY table {table} differs between the copies after a restart; convert it to InnoDB")
         }));
-        faults.extend(self.upgraded.clone().and_then(Result::err));
+        faults.extend(self.findings.upgraded.clone().and_then(Result::err));
         ctx.warn((!faults.is_empty()).then(|| faults.join("; ")));
         valid
     }
@@ -282,7 +313,7 @@ impl Mariadb {
             self.ask(files, &purge).await?;
         }
         // An administrator may have changed or dropped the accounts.
-        self.admitted = None;
+        self.applied.admitted = None;
         self.admit(ctx, files).await?;
         self.survey(ctx, files).await
     }
@@ -293,10 +324,10 @@ impl Mariadb {
         if let Err(why) = self.keep_connection_free(files).await {
             tracing::debug!("database {}: cannot adjust max_connections: {why}", ctx.job.database.name);
         }
-        self.has_source = false;
+        self.standby.has_source = false;
         let mut obstacle = None;
         // The primary can itself replicate from a server outside of the cluster.
-        let has_local_writes = !has_term && history.has_local_writes() && !self.has_vouched;
+        let has_local_writes = !has_term && history.has_local_writes() && !self.standby.has_vouched;
         let state = if !has_term {
             if is_writable && !matches!(ctx.job.role, Role::Watch) {
                 tracing::warn!("database {}: read_only was off on this standby; enabling it", ctx.job.database.name);
@@ -304,7 +335,7 @@ impl Mariadb {
                 drop(self.query(files, READ_ONLY, ANSWER_WAIT).await);
             }
             let stream = self.stream(files).await?;
-            self.has_source = stream.is_some();
+            self.standby.has_source = stream.is_some();
             obstacle = self.replay_obstacle(files, stream.as_ref()).await;
             let host = stream.as_ref().filter(|stream| stream.flows()).map(|stream| stream.host());
             State::Standby {
@@ -317,7 +348,7 @@ impl Mariadb {
         } else {
             State::Promoting
         };
-        let read_only = if is_writable { self.read_only_variable.as_deref() } else { Some("read_only") };
+        let read_only = if is_writable { self.findings.read_only_variable.as_deref() } else { Some("read_only") };
         Ok(ServerObservation {
             obstacle,
             write_refusal: read_only.map(|name| format!("{name} is on")),
@@ -403,7 +434,7 @@ impl Server for Mariadb {
             // first. After a crash at that moment, the server would not start.
             drop(self.query(&files, "FLUSH NO_WRITE_TO_BINLOG ENGINE LOGS", HALT_WAIT).await);
         }
-        (self.session, self.probes) = (None, BTreeMap::new());
+        (self.session, self.primary.probes) = (None, BTreeMap::new());
         unit::stop(&files.unit).await?;
         self.is_down = true;
         Ok(None)
@@ -430,7 +461,8 @@ impl Server for Mariadb {
     }
 
     async fn pause(&mut self, limit: Duration) {
-        let limit = if self.has_source || self.waiting.is_some() { limit.min(SLOW_POLL) } else { limit };
+        let limit =
+            if self.standby.has_source || self.primary.waiting.is_some() { limit.min(SLOW_POLL) } else { limit };
         let Some(session) = &mut self.session else { return sleep(limit).await };
         if timeout(limit, session.disturbed()).await.is_ok() {
             self.session = None;
@@ -441,10 +473,10 @@ impl Server for Mariadb {
         let files = self.files(&ctx.job.database).await?;
         Box::pin(self.upgrade(ctx, &files)).await?;
         self.admit(ctx, &files).await?;
-        if self.configured.as_ref() == Some(&ctx.job.database) {
+        if self.applied.configured.as_ref() == Some(&ctx.job.database) {
             return Ok(());
         }
-        self.configured = None;
+        self.applied.configured = None;
         self.admit_clients(ctx, &files).await?;
         self.follow_password(ctx, &files).await?;
         let wanted = self.settings(ctx, &files).await;
@@ -459,7 +491,7 @@ impl Server for Mariadb {
             }
         }
         files.note(ServerMarker::NeedsRestart, in_force != wanted)?;
-        self.configured = Some(ctx.job.database.clone());
+        self.applied.configured = Some(ctx.job.database.clone());
         Ok(())
     }
 

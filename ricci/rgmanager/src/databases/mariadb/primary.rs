@@ -94,20 +94,20 @@ impl Probe {
 impl Mariadb {
     pub(super) async fn followers(&mut self, ctx: &Context, offset: u64) -> BTreeMap<NodeName, StandbyProgress> {
         let (job, own) = (&ctx.job, ctx.host(&ctx.job.node.1));
-        self.probes.retain(|node, _| job.copies.values().any(|copy| copy == node));
+        self.primary.probes.retain(|node, _| job.copies.values().any(|copy| copy == node));
         for node in job.copies.values().filter(|node| **node != job.node.1) {
-            let probe = self.probes.entry(node.clone()).or_default();
+            let probe = self.primary.probes.entry(node.clone()).or_default();
             if probe.asked.is_none()
                 && let Ok(peer) = Peer::of(ctx, node)
             {
-                probe.begin(peer, if self.knows_standbys { Duration::ZERO } else { FIRST_REPORT_WAIT });
+                probe.begin(peer, if self.primary.knows_standbys { Duration::ZERO } else { FIRST_REPORT_WAIT });
             }
         }
-        for probe in self.probes.values_mut() {
+        for probe in self.primary.probes.values_mut() {
             probe.finish((own.as_str(), offset)).await;
         }
-        self.knows_standbys = true;
-        self.probes.iter().filter_map(|(node, probe)| Some((node.clone(), probe.seen?.1))).collect()
+        self.primary.knows_standbys = true;
+        self.primary.probes.iter().filter_map(|(node, probe)| Some((node.clone(), probe.seen?.1))).collect()
     }
 
     /// Ends the present sessions of clients.
@@ -138,7 +138,7 @@ impl Mariadb {
         self.halt(files).await?;
         // What this copy has is now the whole database, also after an accepted loss.
         files.set_unapplied(false).await?;
-        (self.probes, self.knows_standbys, self.waiting) = (BTreeMap::new(), true, None);
+        (self.primary.probes, self.primary.knows_standbys, self.primary.waiting) = (BTreeMap::new(), true, None);
         self.ask(files, &format!("SET GLOBAL server_id = {}", primary_id(ctx.job.term))).await?;
         // A session keeps the server ID with which it began.
         self.end_sessions(files).await?;
@@ -188,7 +188,7 @@ impl Mariadb {
 
     /// Keeps commits waiting for a standby, but not for one that has them.
     pub(super) async fn steer_primary(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
-        let ((nodes, waits), before) = (acknowledgers(&ctx.job), self.waiting.take());
+        let ((nodes, waits), before) = (acknowledgers(&ctx.job), self.primary.waiting.take());
         let (is_on, has_waiting) = self.semi_sync(files, ANSWER_WAIT).await?;
         if waits && !is_on {
             tracing::warn!("database {}: semi-synchronous replication was off; enabling it", ctx.job.database.name);
@@ -204,8 +204,8 @@ impl Mariadb {
             return Ok(());
         };
         let now = WaitingCommit { query, offset: self.log(files).await?.history.offset(), since: Instant::now() };
-        let waiting = *self.waiting.insert(before.filter(|before| before.query == query).unwrap_or(now));
-        let saved = nodes.iter().filter_map(|node| Some(self.probes.get(node)?.seen?.1.saved)).max();
+        let waiting = *self.primary.waiting.insert(before.filter(|before| before.query == query).unwrap_or(now));
+        let saved = nodes.iter().filter_map(|node| Some(self.primary.probes.get(node)?.seen?.1.saved)).max();
         if waiting.since.elapsed() >= CONFIRMATION_WAIT && saved >= Some(waiting.offset) {
             // The confirmation may have arrived meanwhile.
             drop(self.query(files, &format!("KILL QUERY ID {query}"), ANSWER_WAIT).await);

@@ -35,7 +35,7 @@ impl Mariadb {
     pub(super) async fn replay_obstacle(&mut self, files: &Files, stream: Option<&Stream>) -> Option<String> {
         let applied = stream.map_or(0, |stream| stream.applied().offset());
         let has_more = stream.is_some_and(|stream| stream.received().offset() > applied);
-        let is_blocked = self.progress.stalled_for(applied, has_more) > ReplayProgress::STALL_LIMIT
+        let is_blocked = self.standby.progress.stalled_for(applied, has_more) > ReplayProgress::STALL_LIMIT
             && self.ask(files, WAITS_FOR_LOCK).await.is_ok_and(|threads| !threads.is_empty());
         is_blocked.then(|| "its replay waits for the lock of a client; see there: SHOW PROCESSLIST".into())
     }
@@ -43,7 +43,7 @@ impl Mariadb {
     /// Stops receiving, applies the relay log and forgets the source. Returns the error if the log cannot be applied.
     pub(super) async fn halt(&mut self, files: &Files) -> DriverResult<Option<String>> {
         self.tidy_log(files).await?;
-        self.has_vouched = false;
+        self.standby.has_vouched = false;
         let Some(stream) = self.stream(files).await? else { return Ok(None) };
         if !stream.applies()
             && stream.0.text("Slave_IO_Running") != "No"
@@ -62,7 +62,7 @@ impl Mariadb {
                 break None;
             }
             if !stream.applies() {
-                self.goal = None;
+                self.standby.goal = None;
                 files.note(ServerMarker::Complete, false)?;
                 break Some(stream.0.text("Last_SQL_Error").to_owned()).filter(|error| !error.is_empty());
             }
@@ -90,7 +90,7 @@ impl Mariadb {
         if self.ask(files, &query).await?.is_empty() {
             return Ok(false);
         }
-        self.volatile_table = Some(format!("{database}.{table}"));
+        self.findings.volatile_table = Some(format!("{database}.{table}"));
         for statement in
             ["STOP SLAVE SQL_THREAD", "SET GLOBAL slave_exec_mode = 'IDEMPOTENT'", "START SLAVE SQL_THREAD"]
         {
@@ -161,14 +161,14 @@ impl Mariadb {
             (true, _) => {}
         }
         // Before the stream flows: the copy can become a guarantor, and the primary can fail, before the next look.
-        self.goal = has_term.then(|| history.clone());
+        self.standby.goal = has_term.then(|| history.clone());
         self.connect(ctx, files, &peer.host, confirms).await?;
         Ok(FollowAbility::Follows { behind: (!has_term).then(|| history.position()) })
     }
 
     /// A primary has every commit that this copy has ever confirmed. With those, the copy is complete again.
     fn note_progress(&self, files: &Files, stream: &Stream) -> DriverResult<()> {
-        let has_reached = self.goal.as_ref().is_some_and(|goal| stream.received().reaches(goal));
+        let has_reached = self.standby.goal.as_ref().is_some_and(|goal| stream.received().reaches(goal));
         if has_reached && !files.has(ServerMarker::Complete) {
             files.note(ServerMarker::Complete, true)
         } else {
@@ -183,9 +183,9 @@ impl Mariadb {
         self.forgive_memory_table(files, &stream).await?;
         let is_locked =
             stream.applies() && !stream.flows() && stream.0.number("Last_IO_Errno") == Some(ACCOUNT_IS_LOCKED);
-        if self.goal.is_none() && (is_locked || stream.flows()) && !files.has(ServerMarker::Complete) {
+        if self.standby.goal.is_none() && (is_locked || stream.flows()) && !files.has(ServerMarker::Complete) {
             let asked = Peer::of(ctx, source)?.ask(None, LOG).await.and_then(|(_, rows)| Log::read(&rows));
-            self.goal = asked.ok().filter(|log| log.has_term).map(|log| log.history);
+            self.standby.goal = asked.ok().filter(|log| log.has_term).map(|log| log.history);
         }
         if is_locked {
             let confirms = stream.0.text("Master_User") != stream_user(ctx.job.node.0, true);
@@ -195,11 +195,11 @@ impl Mariadb {
         if stream.flows() {
             self.note_progress(files, &stream)?;
         }
-        if stream.flows() && !self.has_vouched {
+        if stream.flows() && !self.standby.has_vouched {
             self.check_local_writes(ctx, files, source).await?;
         }
-        if self.tended.is_none_or(|at| at.elapsed() >= TEND_EVERY) {
-            self.tended = Some(Instant::now());
+        if self.standby.tended.is_none_or(|at| at.elapsed() >= TEND_EVERY) {
+            self.standby.tended = Some(Instant::now());
             if let Err(why) = self.keep_house(ctx, files).await {
                 tracing::warn!("database {}: {why}", ctx.job.database.name);
             }
@@ -214,7 +214,7 @@ impl Mariadb {
             return Ok(());
         }
         match Peer::of(ctx, source)?.ask(None, LOG).await.and_then(|(_, rows)| Log::read(&rows)) {
-            Ok(theirs) if theirs.history.contains(&own) => self.has_vouched = true,
+            Ok(theirs) if theirs.history.contains(&own) => self.standby.has_vouched = true,
             Ok(_) => drop(self.halt(files).await?),
             Err(_) => {}
         }

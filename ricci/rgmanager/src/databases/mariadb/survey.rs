@@ -23,15 +23,15 @@ const READ_ONLY: [&str; 3] = ["innodb_read_only", "transaction_read_only", "tx_r
 
 impl Mariadb {
     pub(super) async fn survey(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
-        if self.surveyed.is_some_and(|at| at.elapsed() < SURVEY_EVERY) {
+        if self.findings.surveyed.is_some_and(|at| at.elapsed() < SURVEY_EVERY) {
             return Ok(());
         }
-        self.surveyed = Some(Instant::now());
+        self.findings.surveyed = Some(Instant::now());
         let configured: Settings = serde_json::from_str(&files.generated("settings.json")).unwrap_or_default();
         let (mut local, mut uses) = (Vec::new(), std::collections::BTreeSet::new());
         let variables = self.ask(files, VARIABLES).await?;
         let read_only = variables.iter().find(|row| READ_ONLY.contains(&row.text("name")) && row.text("value") == "ON");
-        self.read_only_variable = read_only.map(|row| row.text("name").to_owned());
+        self.findings.read_only_variable = read_only.map(|row| row.text("name").to_owned());
         for row in variables {
             let (name, value) = (row.text("name"), row.text("value"));
             if name == "ssl_cert" && !Path::new(value).starts_with(&files.run) {
@@ -43,8 +43,8 @@ impl Mariadb {
                 continue;
             }
             if row.text("is_set") != "1" {
-                self.started_with.insert(name.to_owned(), value.to_owned());
-            } else if self.started_with.get(name).map_or(row.text("usual"), String::as_str) != value
+                self.findings.started_with.insert(name.to_owned(), value.to_owned());
+            } else if self.findings.started_with.get(name).map_or(row.text("usual"), String::as_str) != value
                 && !configured.contains_key(name)
                 && !OWN.iter().any(|start| name.starts_with(start))
             {
@@ -55,12 +55,12 @@ impl Mariadb {
         uses.extend(self.ask(files, USES).await?.iter().map(|row| row.text("name").to_owned()));
         ctx.reporter.note(|figures| (figures.local_settings, figures.uses) = (local, Some(uses)));
         // The query reads the file of every view. Only a new copy creates placeholders.
-        if self.placeholders.as_ref().is_none_or(|views| !views.is_empty()) {
+        if self.findings.placeholders.as_ref().is_none_or(|views| !views.is_empty()) {
             let query = format!(
                 "SELECT CONCAT(table_schema, '.', table_name) AS name FROM information_schema.views \
                 WHERE view_definition LIKE '%{PLACEHOLDER}%'"
             );
-            self.placeholders =
+            self.findings.placeholders =
                 Some(self.ask(files, &query).await?.iter().map(|row| row.text("name").to_owned()).collect());
         }
         self.settings(ctx, files).await;

@@ -37,13 +37,13 @@ impl Mariadb {
     /// Runs `mariadb-upgrade` on a standby, at most once per start. Its failure is a warning, because a broken view can
     /// cause it.
     pub(super) async fn upgrade(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
-        if self.upgraded.is_some() || matches!(ctx.job.role, Role::Primary { .. }) {
+        if self.findings.upgraded.is_some() || matches!(ctx.job.role, Role::Primary { .. }) {
             return Ok(());
         }
         let Some(version) =
             self.log(files).await?.version.filter(|it| data_version(&files.layout.data).as_ref() < Some(it))
         else {
-            self.upgraded = Some(Ok(()));
+            self.findings.upgraded = Some(Ok(()));
             return Ok(());
         };
         tracing::info!("database {}: running mariadb-upgrade for version {version}", ctx.job.database.name);
@@ -58,7 +58,7 @@ impl Mariadb {
             .account
             .run_unabridged(&["mariadb-upgrade", &options, "--skip-write-binlog", "--force"], REPLAY_WAIT)
             .await;
-        self.upgraded = Some(
+        self.findings.upgraded = Some(
             ended.map(drop).map_err(|why| format!("mariadb-upgrade failed, and runs again at the next start: {why}")),
         );
         Ok(())
