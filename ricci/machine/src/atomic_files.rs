@@ -116,12 +116,14 @@ pub fn walk(root: &Path, visit: &mut dyn FnMut(&Path, &fs::Metadata) -> io::Resu
         }
     }
     let device = std::os::unix::fs::MetadataExt::dev;
-    let (own, mut open) = (device(&fs::metadata(root).map_err(FileError::at("read", root))?), vec![PathBuf::new()]);
+    let own = device(&fs::metadata(root).map_err(FileError::at("read", root))?);
+    let mut open = vec![PathBuf::new()];
     while let Some(inside) = open.pop() {
         let directory = root.join(&inside);
         for entry in if_present(fs::read_dir(&directory), &directory)?.into_iter().flatten() {
             let Some(entry) = if_present(entry, &directory)? else { break };
-            let (whole, path) = (entry.path(), inside.join(entry.file_name()));
+            let whole = entry.path();
+            let path = inside.join(entry.file_name());
             let Some(about) = if_present(entry.metadata(), &whole)? else { continue };
             visit(&path, &about).map_err(FileError::at("process", &whole))?;
             if about.is_dir() && device(&about) == own {

@@ -234,7 +234,8 @@ pub fn ask(
 /// Type and body of each message of a datagram. Each has a header of 16 bytes: length, type, flags, sequence, port.
 pub fn messages(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
-        let (length, kind) = (number_u32(rest, 0)? as usize, number_u16(rest, 4)?);
+        let length = number_u32(rest, 0)? as usize;
+        let kind = number_u16(rest, 4)?;
         let body = rest.get(16..length)?;
         rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
         Some((kind, body))
@@ -245,7 +246,8 @@ pub fn messages(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
 pub fn attributes(body: &[u8], from: usize) -> impl Iterator<Item = (u16, &[u8])> {
     let mut rest = body.get(from..).unwrap_or_default();
     std::iter::from_fn(move || {
-        let (length, kind) = (usize::from(number_u16(rest, 0)?), number_u16(rest, 2)?);
+        let length = usize::from(number_u16(rest, 0)?);
+        let kind = number_u16(rest, 2)?;
         let value = rest.get(4..length)?;
         rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
         Some((kind, value))

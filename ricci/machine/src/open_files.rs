@@ -52,7 +52,9 @@ pub fn written() -> BTreeSet<(u64, u64)> {
 /// The processes whose working directory is in this one, as `NAME (PID)`. They follow it when it is renamed.
 pub fn working_in(directory: &Path) -> Vec<String> {
     let describe = |(pid, process): (u32, PathBuf)| {
-        fs::read_link(process.join("cwd")).ok()?.starts_with(directory).then_some(())?;
+        if !fs::read_link(process.join("cwd")).ok()?.starts_with(directory) {
+            return None;
+        }
         Some(format!("{} ({pid})", fs::read_to_string(process.join("comm")).ok()?.trim_end().escape_debug()))
     };
     processes().filter_map(describe).collect()
@@ -61,7 +63,8 @@ pub fn working_in(directory: &Path) -> Vec<String> {
 /// The IDs of the mounts at and below a directory.
 fn mounts_below(directory: &Path) -> BTreeSet<u64> {
     let id = |line: &str| {
-        let (id, place) = (line.split(' ').next()?, line.split(' ').nth(4)?);
+        let id = line.split(' ').next()?;
+        let place = line.split(' ').nth(4)?;
         id.parse().ok().filter(|_| Path::new(place).starts_with(directory))
     };
     String::from_utf8_lossy(&fs::read("/proc/self/mountinfo").unwrap_or_default()).lines().filter_map(id).collect()
@@ -83,7 +86,9 @@ pub fn holders(directory: &Path) -> Vec<(u32, String)> {
     };
     let holder = |(pid, process): (u32, PathBuf)| {
         let places = ["cwd", "root"].map(|name| process.join(name));
-        places.into_iter().chain(links(&process, &|line| line.contains(&prefix))).any(is_inside).then_some(())?;
+        if !places.into_iter().chain(links(&process, &|line| line.contains(&prefix))).any(is_inside) {
+            return None;
+        }
         Some((pid, String::from_utf8_lossy(&fs::read(process.join("comm")).ok()?).trim_end().to_owned()))
     };
     if own.0 == above.0 { Vec::new() } else { processes().filter_map(holder).collect() }

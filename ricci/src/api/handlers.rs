@@ -246,7 +246,9 @@ pub(crate) async fn request(
     Extension(manager): Extension<Manager>,
     JsonBody(request): JsonBody<Request>,
 ) -> Result<Response, ApiError> {
-    let (id, verb, origin) = (request.id.clone(), request.command.verb(), request.origin.clone());
+    let id = request.id.clone();
+    let verb = request.command.verb();
+    let origin = request.origin.clone();
     let service = request.command.service().map(ToString::to_string).unwrap_or_default();
     match app.rgmanager.ask(&SocketRequest::Request { request }, REQUEST_WAIT).await? {
         Reply::Answer { answer: Answer::Accepted } => {

@@ -40,7 +40,8 @@ impl Default for Claims {
 impl Claims {
     /// Whether no task holds a lease here. A task that was killed stops counting when it misses its renewals.
     pub(crate) fn is_free(&self) -> bool {
-        let (marked, now) = (self.marked.lock().unwrap_or_else(PoisonError::into_inner), Time(crate::clock::now_ms()));
+        let marked = self.marked.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Time(crate::clock::now_ms());
         !marked.values().any(|(mark, at)| mark.is_running && now.since_ms(*at) < 2 * RENEW_MS)
     }
 

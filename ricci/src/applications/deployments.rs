@@ -43,7 +43,8 @@ pub(super) async fn record(app: &App, (conf, text): (&Conf, &str), status: &Clus
         .find_map(|(service, it)| Some((due(service, &it.application, status)?, service, it)));
     let is_free = status.supports(Feature::Deployments) && app.claims.is_free();
     let Some((images, service, project)) = found.filter(|_| is_free) else { return Ok(()) };
-    let (name, mut document) = (&project.application.project, Document::parse(text).0);
+    let name = &project.application.project;
+    let mut document = Document::parse(text).0;
     let mut changes = edits::record(&document, &service.name, &project.resource, &images)?;
     changes.push(Edit::SetVersion { version: ConfVersion(conf.version.0 + 1) });
     apply_all(&mut document, &changes).map_err(|(_, error)| error)?;
@@ -58,7 +59,8 @@ pub(super) async fn record(app: &App, (conf, text): (&Conf, &str), status: &Clus
 
 /// Gives up the images that are no longer even the former ones. `former`: their tags at the last call.
 pub(super) async fn release_images(conf: &Conf, former: &mut BTreeSet<String>) {
-    let (before, mut present) = (std::mem::take(former), BTreeSet::new());
+    let before = std::mem::take(former);
+    let mut present = BTreeSet::new();
     for (_, ConfiguredProject { application, former: images, .. }) in projects(conf) {
         present.extend(application.tags());
         former.extend(Application { images, ..application }.tags());

@@ -42,7 +42,8 @@ pub(super) async fn project(query: &ProjectQuery) -> ProjectFacts {
 
 /// How the containers were started: the options of `docker compose` are in their labels.
 fn as_started(directory: &str, first: Option<&Container>) -> Application {
-    let (root, label) = (Path::new(directory), |name: &str| first.map_or("", |container| container.label(name)));
+    let root = Path::new(directory);
+    let label = |name: &str| first.map_or("", |container| container.label(name));
     let list = |name: &str| -> Vec<String> {
         let paths = label(name)
             .split(',')
@@ -71,7 +72,8 @@ fn as_started(directory: &str, first: Option<&Container>) -> Application {
 
 /// What became of each service, and those that are not in order.
 async fn activities(containers: &[Container]) -> Result<(BTreeMap<String, Activity>, BTreeSet<String>)> {
-    let (mut all, mut ailing) = (BTreeMap::new(), BTreeSet::new());
+    let mut all = BTreeMap::new();
+    let mut ailing = BTreeSet::new();
     for container in containers {
         let (Some(details), name) = (docker::details(&container.id).await?, container.label(SERVICE)) else { continue };
         let activity = match details.state.as_str() {
@@ -206,14 +208,16 @@ async fn add_storage(
     all: &[Container],
     shared: Option<&str>,
 ) -> Result<()> {
-    let (application, project) = (&found.application, &found.project);
+    let application = &found.application;
+    let project = &found.project;
     let paths = project.paths();
     let links = paths.iter().map(|path| ((*path).clone(), real(path).display().to_string()));
     found.links = links.filter(|(path, real)| path != real).collect();
-    let (kept, is_part) = (project.kept(), |name: &str| project.parts.iter().any(|part| part.name == name));
+    let kept = project.kept();
+    let is_part = |name: &str| project.parts.iter().any(|part| part.name == name);
     let uses_data = |other: &Container| {
-        let (is_sibling, folder) =
-            (shared.is_some_and(|it| is_from(other, it)), shared.unwrap_or(&application.directory));
+        let is_sibling = shared.is_some_and(|it| is_from(other, it));
+        let folder = shared.unwrap_or(&application.directory);
         other.mounts().iter().any(|mount| {
             (!is_sibling && real(&mount.source).starts_with(folder)) || kept.iter().any(|it| it.name == mount.name)
         })

@@ -96,24 +96,31 @@ pub(super) async fn containers(
     wanted: Result<Query<ContainersQuery>, QueryRejection>,
 ) -> Result<Json<Vec<ContainerStatus>>, ApiError> {
     let Query(wanted) = wanted.map_err(|error| ApiError::bad_request(error.body_text()))?;
-    let (conf, name, mut all) = (conf(&app).await?, ServiceName::parse(&service), Vec::new());
+    let conf = conf(&app).await?;
+    let name = ServiceName::parse(&service);
+    let mut all = Vec::new();
     let service = conf.as_ref().and_then(|conf| conf.service(&name));
     let service = service.ok_or_else(|| ApiError::new(ProblemCode::NotFound, format!("{name} does not exist")))?;
     for application in Application::all_of(service).filter(|_| docker::is_running()).collect::<Vec<_>>() {
         let record = ComposeRecord::read(&application).unwrap_or_default();
         for seen in observe(&application, &record).await.map_err(refused)? {
-            let (name, service) = (seen.container.name().to_owned(), seen.container.label(SERVICE).to_owned());
+            let name = seen.container.name().to_owned();
+            let service = seen.container.label(SERVICE).to_owned();
             let recreated = if name == service { 0 } else { repairs::recent(&record, &service).len() };
-            let (repairs, mut log) = (repairs::recent(&record, &name).len() + recreated, None);
+            let repairs = repairs::recent(&record, &name).len() + recreated;
+            let mut log = None;
             if wanted.log.as_ref() == Some(&name) {
-                let (path, text) = (app.options.conf.clone(), seen.log().await.map_err(refused)?);
+                let path = app.options.conf.clone();
+                let text = seen.log().await.map_err(refused)?;
                 let masked = off_loop(move || LocalConf::read(&path).map(|local| local.mask.hide(&text))).await;
                 log = Some(masked.map_err(|error| ApiError::internal(&error))?);
             }
             log.iter_mut()
                 .for_each(|log| drop(log.drain(..log.ceil_char_boundary(log.len().saturating_sub(LOG_MAX_BYTES)))));
-            let (state, image) = (seen.state.name().to_owned(), short_id(&seen.container.image_id));
-            let (detail, is_optional) = (seen.container.status, !seen.is_needed);
+            let state = seen.state.name().to_owned();
+            let image = short_id(&seen.container.image_id);
+            let detail = seen.container.status;
+            let is_optional = !seen.is_needed;
             all.push(ContainerStatus { name, service, state, detail, image, repairs, is_optional, log });
         }
     }

@@ -77,8 +77,8 @@ pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<Applicat
         }
         ApplicationStep::Return { application } => {
             hand_back::await_stop(&checked(&application)?).await.map_err(refused)?;
-            let (name, path) =
-                (&application.project, format!("{}/{}", application.data_folder(), hand_back::HANDED_BACK));
+            let name = &application.project;
+            let path = format!("{}/{}", application.data_folder(), hand_back::HANDED_BACK);
             Box::pin(hand_back::hand_back(&unadopted(&application)?)).await.map(|()| match Path::new(&path).exists() {
                 true => {
                     sentence!("{name} runs with plain Compose; a spare copy of its volumes is in {path}", name, path)
@@ -265,7 +265,8 @@ fn stopped_ids(app: &App, application: &Application) -> Result<Vec<String>> {
 }
 
 async fn stop(app: &App, application: &Application) -> Result<Sentence> {
-    let (project, running) = (project(application).await?, docker_compose::running(application).await?);
+    let project = project(application).await?;
+    let running = docker_compose::running(application).await?;
     let is_job = |it: &docker::Container| compose::is_one_off(it) || project.part(it.label(compose::SERVICE)).is_none();
     if let Some((job, _)) = running.iter().find(|(it, _)| is_job(it)) {
         bail!("the container {} is at work; try again when it has ended", job.name());
@@ -287,7 +288,8 @@ async fn stop(app: &App, application: &Application) -> Result<Sentence> {
 }
 
 async fn resume(app: &App, application: &Application) -> Result<Sentence> {
-    let (ids, present) = (stopped_ids(app, application)?, docker_compose::containers(application).await?);
+    let ids = stopped_ids(app, application)?;
+    let present = docker_compose::containers(application).await?;
     if ids.iter().all(|id| present.iter().any(|it| it.id == *id)) {
         // A container that shares the network of a younger one starts in the second round.
         let mut refused = Vec::new();

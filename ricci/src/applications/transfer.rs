@@ -62,7 +62,8 @@ pub(crate) async fn send_images(
 /// Makes sure that this node can run every image of an application. Returns whether it has copied one.
 pub(super) async fn complete(app: &App, application: &Application, from: &[NodeName]) -> Result<bool> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
-    let (_turn, mut missing) = (ONE_AT_A_TIME.lock().await, Vec::new());
+    let _turn = ONE_AT_A_TIME.lock().await;
+    let mut missing = Vec::new();
     for (part, id) in &application.images {
         let tag = application.tag(part, id);
         if !images::restore_tag(application, part, id).await? || images::verify(&tag).await.is_err() {

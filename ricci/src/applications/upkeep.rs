@@ -24,7 +24,9 @@ const STATUS_WAIT: Duration = Duration::from_secs(10);
 
 /// Runs as long as ricci.
 pub(crate) async fn keep_images(app: Arc<App>) {
-    let (mut pause, mut is_verified, mut noted) = (EVERY, false, BTreeSet::new());
+    let mut pause = EVERY;
+    let mut is_verified = false;
+    let mut noted = BTreeSet::new();
     let mut former = BTreeSet::new();
     loop {
         tokio::time::sleep(pause).await;

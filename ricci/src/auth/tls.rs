@@ -55,7 +55,8 @@ impl Identity {
     /// Reads the pair from the state folder, or generates and stores it there at the first start.
     pub(crate) fn open(state_dir: &Path, hostname: &str) -> Result<Self, TlsError> {
         atomic_files::create_folder(state_dir, 0o700)?;
-        let (certificate_path, key_path) = (state_dir.join(CERTIFICATE), state_dir.join("key.pem"));
+        let certificate_path = state_dir.join(CERTIFICATE);
+        let key_path = state_dir.join("key.pem");
         let shown = |path: &Path| path.display().to_string();
         match (atomic_files::read(&certificate_path)?, atomic_files::read(&key_path)?) {
             (Some(certificate), Some(key)) => Ok(Self {
@@ -88,7 +89,8 @@ impl Identity {
         params.not_after = now + Duration::days(CERTIFICATE_DAYS);
         let key = KeyPair::generate()?;
         let certificate = params.self_signed(&key)?;
-        let (certificate_pem, key_pem) = (certificate.pem(), key.serialize_pem());
+        let certificate_pem = certificate.pem();
+        let key_pem = key.serialize_pem();
         let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
         Ok((Self { certificate: certificate.der().clone(), key }, certificate_pem, key_pem))
     }

@@ -85,7 +85,8 @@ fn main() -> Result<ExitCode> {
 
 /// Runs until we leave the group or lose corosync. Succeeds only if we left voluntarily.
 async fn watch(options: &Options, mut trace: Trace) -> Result<ExitCode> {
-    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
     let (handle, mut events) = Corosync::spawn(&options.group)?;
     trace.line(json!({"event": "started", "local": member(handle.local()), "group": options.group}))?;
     let period = Duration::from_secs(1).checked_div(options.rate).unwrap_or(Duration::from_secs(3600));

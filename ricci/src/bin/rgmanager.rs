@@ -149,7 +149,8 @@ fn tell_end(reason: ExitReason) -> ExitCode {
         ExitReason::ConfUnusable { findings } => {
             for finding in findings {
                 let place = &finding.place;
-                let (text, hint) = (&finding.text, &finding.hint);
+                let text = &finding.text;
+                let hint = &finding.hint;
                 tracing::error!("cluster.conf, line {}, {}: {text}; {hint}", place.line, place.path);
             }
             ExitCode::from(EXIT_CONF_UNUSABLE)

@@ -133,7 +133,8 @@ pub async fn status(options: Options) -> anyhow::Result<()> {
 
 /// Rebuilds indexes for the locales of this node.
 pub async fn reindex(options: Options, name: &str) -> anyhow::Result<()> {
-    let ((_stop, stopping), service) = (watch::channel(false), ServiceName::parse(name));
+    let (_stop, stopping) = watch::channel(false);
+    let service = ServiceName::parse(name);
     let app = App::open(options, OwnLines::default(), stopping)?;
     let text = conf::document(&app).await.map_err(|error| anyhow::anyhow!(error.told()))?.text;
     let database = model::conf::load_view(&text).and_then(|conf| conf.service(&service)?.database.clone());

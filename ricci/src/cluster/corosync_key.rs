@@ -79,7 +79,8 @@ pub(crate) async fn put(app: &App, who: &str, key: &CorosyncKey) -> Result<(), A
 }
 
 async fn write(app: &App, bytes: Vec<u8>) -> Result<(), ApiError> {
-    let (folder, path) = (app.options.corosync_dir.clone(), path(app));
+    let folder = app.options.corosync_dir.clone();
+    let path = path(app);
     atomic_files::off_loop(move || {
         atomic_files::create_folder(&folder, 0o755)?;
         atomic_files::write_atomic(&path, &bytes, 0o400)

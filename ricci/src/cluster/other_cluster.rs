@@ -34,7 +34,8 @@ pub(crate) async fn find(app: &App, wait: Duration) -> Result<Option<CorosyncClu
     }
     // An earlier release may have made such a host a node.
     if Path::new(PROXMOX).exists() && conf::on_disk(app).await?.is_none() {
-        let (name, members) = ("Proxmox VE".to_owned(), vec![app.hostname.clone()]);
+        let name = "Proxmox VE".to_owned();
+        let members = vec![app.hostname.clone()];
         return Ok(Some(CorosyncCluster { name, members, packaged: false, proxmox: true }));
     }
     let state = app.host.state(Daemon::Corosync).await.map_err(|error| ApiError::internal(&error))?;

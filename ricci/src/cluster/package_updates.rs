@@ -106,7 +106,8 @@ fn begin(app: &App, id: String, manager: &Manager) -> Result<(), ApiError> {
         _ => {}
     }
     store(options, &PackageUpdate { id, state: PackageUpdateState::Running, output: String::new() })?;
-    let (state_dir, log_dir) = (options.state_dir.display().to_string(), options.log_dir.display().to_string());
+    let state_dir = options.state_dir.display().to_string();
+    let log_dir = options.log_dir.display().to_string();
     let init = if matches!(app.host, Host::Systemd(_)) { "systemd" } else { "direct" };
     let rgmanager = options.rgmanager().display().to_string();
     let socket = options.socket.display().to_string();
@@ -151,7 +152,8 @@ pub async fn run_package_update(options: &Options) -> anyhow::Result<()> {
 async fn run_commands(options: &Options, manager: &PackageManager) -> Result<(), String> {
     manager.update_all()?;
     // The package leaves the previous rgmanager running. An earlier, failed update may have installed it.
-    let (daemon, installed) = (Rgmanager::at(options.socket.clone()), options.rgmanager());
+    let daemon = Rgmanager::at(options.socket.clone());
+    let installed = options.rgmanager();
     let is_outdated = daemon.replaced_program(&installed, SOCKET_WAIT).await.is_some();
     if is_outdated && matches!(Host::new(options), Host::Systemd(_)) {
         packages::restart_after_update("rgmanager.service")?;

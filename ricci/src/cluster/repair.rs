@@ -180,7 +180,8 @@ async fn stop(app: &App, daemon: Daemon) -> Result<bool, ApiError> {
 /// Returns the backups.
 async fn write(app: &App, repair: Repair) -> Result<Vec<String>, FileError> {
     let _one_at_a_time = app.changing_files.lock().await;
-    let (conf, key) = (app.options.conf.clone(), corosync_key::path(app));
+    let conf = app.options.conf.clone();
+    let key = corosync_key::path(app);
     let intents = app.options.cluster_state_dir.join(store::INTENTS);
     atomic_files::off_loop(move || {
         let mut backups = Vec::new();

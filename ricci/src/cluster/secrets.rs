@@ -48,7 +48,8 @@ pub(crate) async fn missing(app: &App) -> Result<Vec<String>, ApiError> {
 }
 
 pub(crate) async fn read(app: &App, who: &str, name: &str) -> Result<Secret, ApiError> {
-    let (secrets, wanted) = (app.secrets.clone(), name.to_owned());
+    let secrets = app.secrets.clone();
+    let wanted = name.to_owned();
     let value = off_loop(move || secrets.read(&wanted)).await?;
     tracing::info!(who, name, "secret sent to a manager, for another node");
     Ok(Secret { value })
@@ -56,7 +57,8 @@ pub(crate) async fn read(app: &App, who: &str, name: &str) -> Result<Secret, Api
 
 pub(crate) async fn put(app: &App, who: &str, name: &str, secret: Secret) -> Result<(), ApiError> {
     let _one_at_a_time = app.changing_files.lock().await;
-    let (secrets, wanted) = (app.secrets.clone(), name.to_owned());
+    let secrets = app.secrets.clone();
+    let wanted = name.to_owned();
     let is_new = off_loop(move || {
         if secrets.names().len() >= SECRETS_MAX && !secrets.has(&wanted) {
             return Err(ApiError::refused(format!("this node already has {SECRETS_MAX} secrets; remove unused ones")));
@@ -80,7 +82,8 @@ pub(crate) async fn remove(app: &App, who: &str, name: &str) -> Result<(), ApiEr
             )));
         }
     }
-    let (secrets, wanted) = (app.secrets.clone(), name.to_owned());
+    let secrets = app.secrets.clone();
+    let wanted = name.to_owned();
     if !off_loop(move || secrets.remove(&wanted)).await? {
         return Err(ApiError::new(ProblemCode::NotFound, format!("this node has no secret {name}")));
     }

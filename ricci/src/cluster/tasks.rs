@@ -83,7 +83,8 @@ pub(crate) async fn keep(
     if !is_id(&copy.id) {
         return Err(ApiError::bad_request("the ID of a task has 1 to 32 letters and digits"));
     }
-    let (_one_at_a_time, folder) = (app.keeping_task.lock().await, folder(&app));
+    let _one_at_a_time = app.keeping_task.lock().await;
+    let folder = folder(&app);
     let kept = atomic_files::off_loop(move || store(&folder, TaskCopy { received: Time(now_ms()), ..copy })).await?;
     super::task_marks::publish(&app, Vec::from_iter(app.claims.mark_of_stopped(&kept)));
     Ok(Json(kept))

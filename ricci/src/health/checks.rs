@@ -62,7 +62,8 @@ pub(crate) fn disks(paths: &[PathBuf]) -> Vec<FileSystem> {
 /// Device and space of the file system of a directory, which may not exist yet.
 fn disk(path: &Path) -> io::Result<(u64, FileSystem)> {
     let present = path.ancestors().find(|path| path.exists()).unwrap_or(path);
-    let (device, space) = (stat(present)?.st_dev, statvfs(present)?);
+    let device = stat(present)?.st_dev;
+    let space = statvfs(present)?;
     let disk = FileSystem {
         paths: Vec::new(),
         size_bytes: space.f_blocks.saturating_mul(space.f_frsize),

@@ -78,7 +78,8 @@ impl DirectInit {
     }
 
     pub(super) async fn start_qdevice(&self) -> Result<(), HostError> {
-        let (name, program) = ("corosync-qdevice", Path::new(QDEVICE));
+        let name = "corosync-qdevice";
+        let program = Path::new(QDEVICE);
         if !program.is_file() {
             return Err(HostError::NotInstalled { name, path: program.to_owned() });
         }
@@ -104,7 +105,9 @@ impl DirectInit {
     }
 
     pub(super) async fn stop(&self, daemon: Daemon) -> Result<(), HostError> {
-        let (name, pid_file, wait) = (daemon.name(), self.pid_file(daemon), daemon.stop_wait());
+        let name = daemon.name();
+        let pid_file = self.pid_file(daemon);
+        let wait = daemon.stop_wait();
         if let Some(running) = detach::find(&pid_file) {
             let ended = running.terminate(wait).await.map_err(|source| HostError::Signal { name, source })?;
             if !ended {

@@ -182,7 +182,9 @@ fn split_stamp(line: &str, today: Date) -> Option<(u64, &str)> {
         return Some((millis(at)?, text));
     }
     let mut words = line.splitn(4, ' ').filter(|word| !word.is_empty());
-    let (month, day, clock) = (words.next()?, words.next()?, words.next()?);
+    let month = words.next()?;
+    let day = words.next()?;
+    let clock = words.next()?;
     let month = match month {
         "Jan" => Month::January,
         "Feb" => Month::February,

@@ -57,7 +57,8 @@ pub(super) async fn call(app: &Arc<App>, origin: &str, function: &str, with: &Ar
             request(app, origin, Command::Restart { service }).await
         }
         "migrate_service" => {
-            let (service, to) = (service(with)?, NodeName::from(with.needed("nodename")?));
+            let service = service(with)?;
+            let to = NodeName::from(with.needed("nodename")?);
             check_group_member(&status(app).await?)?;
             request(app, origin, Command::Migrate { service, to }).await
         }

@@ -48,7 +48,8 @@ fn list(errors: &[Finding]) -> Option<String> {
 }
 
 pub(super) async fn keep(app: &App, text: &str, in_force: Option<&str>) -> Result<(), FunctionError> {
-    let (path, text) = (path(app), stored_conf::render(text, in_force));
+    let path = path(app);
+    let text = stored_conf::render(text, in_force);
     atomic_files::off_loop(move || atomic_files::write_atomic(&path, text.as_bytes(), FILE_MODE))
         .await
         .map_err(|error| FunctionError::new(model::chain(&error)))

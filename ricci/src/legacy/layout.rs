@@ -18,7 +18,9 @@ pub(super) fn without_padding(text: &str) -> String {
 fn strip(text: &str) -> Option<String> {
     let mut reader = Reader::from_str(text);
     let mut stripped = String::with_capacity(text.len());
-    let (mut depth, mut markup_end, mut follows_start) = (0_usize, 0, false);
+    let mut depth = 0_usize;
+    let mut markup_end = 0;
+    let mut follows_start = false;
     loop {
         let start = usize::try_from(reader.buffer_position()).ok()?;
         let event = reader.read_event().ok()?;
@@ -28,7 +30,8 @@ fn strip(text: &str) -> Option<String> {
             Event::End(_) => true,
             _ => false,
         };
-        let (between, own_depth) = (text.get(markup_end..start)?, depth.checked_sub(usize::from(is_end))?);
+        let between = text.get(markup_end..start)?;
+        let own_depth = depth.checked_sub(usize::from(is_end))?;
         let original = between.strip_suffix(&INDENT.repeat(own_depth)).and_then(|rest| match rest {
             "" => Some(""),
             _ => rest.strip_prefix(&INDENT.repeat(depth)),
@@ -52,7 +55,8 @@ pub(super) fn is_same_content(one: &str, other: &str) -> bool {
 }
 
 fn is_same_element((one, left): (&Document, ElementId), (other, right): (&Document, ElementId)) -> bool {
-    let (ours, theirs) = (one.attributes(left), other.attributes(right));
+    let ours = one.attributes(left);
+    let theirs = other.attributes(right);
     one.name(left) == other.name(right)
         && ours.len() == theirs.len()
         && ours.iter().all(|attribute| theirs.contains(attribute))

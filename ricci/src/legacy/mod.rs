@@ -221,7 +221,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
     async fn receive(&mut self) -> io::Result<Option<Element>> {
         let until = Instant::now() + RECEIVE_WAIT;
         let limit = if self.is_paired() { REQUEST_BYTES_MAX } else { STRANGER_BYTES_MAX };
-        let (mut bytes, mut piece, mut ends) = (Vec::new(), [0; PIECE], DocumentScanner::default());
+        let mut bytes = Vec::new();
+        let mut piece = [0; PIECE];
+        let mut ends = DocumentScanner::default();
         while bytes.len() <= limit {
             let mut stopping = self.app.stopping.clone();
             let read = tokio::select! {
@@ -348,7 +350,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<'_, S> {
 
     async fn process_batch(&mut self, request: &Element) -> (Success, Vec<Element>, bool) {
         let Some(batch) = request.child("batch") else { return (Success::BatchMissing, Vec::new(), false) };
-        let (origin, batch) = (self.origin(), batch.clone());
+        let origin = self.origin();
+        let batch = batch.clone();
         let queued = QueuedBatch { report: report::scheduled(&batch), origin: origin.clone(), batch: batch.clone() };
         let report = Arc::new(Mutex::new(queued.report.clone()));
         let (id, dropped) = self.legacy.place(&report);

@@ -80,7 +80,9 @@ async fn ask(node: &str, config: Arc<ClientConfig>, invitation: &Invitation) -> 
 /// Reads one document.
 async fn read(stream: &mut tokio_rustls::client::TlsStream<TcpStream>) -> std::io::Result<Element> {
     let invalid = || std::io::Error::new(std::io::ErrorKind::InvalidData, "unexpected response");
-    let (mut bytes, mut piece, mut ends) = (Vec::new(), [0; 1024], DocumentScanner::default());
+    let mut bytes = Vec::new();
+    let mut piece = [0; 1024];
+    let mut ends = DocumentScanner::default();
     while bytes.len() < STRANGER_BYTES_MAX {
         let count = stream.read(&mut piece).await?;
         if count == 0 {

@@ -59,7 +59,8 @@ impl Queue {
 
     /// Adds a new batch.
     pub(super) async fn add(&self, id: u64, queued: &QueuedBatch) -> Result<(), FileError> {
-        let (folder, path) = (Arc::clone(&self.folder), self.folder.join(LAST_ID));
+        let folder = Arc::clone(&self.folder);
+        let path = self.folder.join(LAST_ID);
         atomic_files::off_loop(move || {
             atomic_files::create_folder(&folder, FOLDER_MODE)?;
             atomic_files::write_atomic(&path, format!("{id}\n").as_bytes(), FILE_MODE)
@@ -70,7 +71,8 @@ impl Queue {
 
     /// Saves the progress of a batch.
     pub(super) async fn store(&self, id: u64, queued: &QueuedBatch) -> Result<(), FileError> {
-        let (path, text) = (self.path(id), queued.render());
+        let path = self.path(id);
+        let text = queued.render();
         atomic_files::off_loop(move || atomic_files::write_atomic(&path, text.as_bytes(), FILE_MODE)).await
     }
 

@@ -119,7 +119,8 @@ async fn reconcile(app: &App, shared: &RevocationTimes, new: Option<Fingerprint>
     let record = app.options.state_dir.join(REVOKED);
     let own: RevocationTimes =
         serde_json::from_slice(&tokio::fs::read(&record).await.unwrap_or_default()).unwrap_or_default();
-    let (mut all, mut result) = (own.clone(), Ok(()));
+    let mut all = own.clone();
+    let mut result = Ok(());
     for (fingerprint, at_ms) in shared.clone().into_iter().chain(new.map(|it| (it, now_ms()))) {
         all.entry(fingerprint).and_modify(|known| *known = at_ms.max(*known)).or_insert(at_ms);
     }

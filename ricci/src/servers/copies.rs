@@ -80,8 +80,8 @@ fn find_postgresql(directory: Option<&str>) -> Option<ServerDetails> {
 async fn find_mariadb(directory: Option<&str>) -> Result<Option<ServerDetails>, ApiError> {
     let Some(layout) = mariadb::Layout::find(directory) else { return Ok(None) };
     let printed = programs::output(&layout.server.display().to_string(), &["--version"]).await?;
-    let (version, text) =
-        (mariadb::version(&printed).unwrap_or_default(), |(major, minor): (u32, u32)| format!("{major}.{minor}"));
+    let version = mariadb::version(&printed).unwrap_or_default();
+    let text = |(major, minor): (u32, u32)| format!("{major}.{minor}");
     let certificate = layout.options.get("ssl_cert").map(|file| format!("certificate {file}"));
     let plugins = ["/usr/lib/mysql/plugin", "/usr/lib64/mariadb/plugin"].map(PathBuf::from);
     Ok(Some(ServerDetails {

@@ -27,7 +27,8 @@ fn resolved(path: &Path) -> PathBuf {
 }
 
 pub(super) async fn data(directory: &Path, mountpoint: &Path, user_id: Option<u32>) -> DataDirectory {
-    let (directory, mountpoint) = (text(&resolved(directory)), text(&resolved(mountpoint)));
+    let directory = text(&resolved(directory));
+    let mountpoint = text(&resolved(mountpoint));
     // A directory that is too large to measure in time counts as the largest.
     let bytes = match query("du", &["-sxb", "--", &directory]).await {
         Ok(ended) => ended.stdout.split('\t').next().and_then(|bytes| bytes.parse().ok()).unwrap_or(0),
@@ -81,7 +82,8 @@ pub(super) async fn hand_over(directory: &str, owner: &str, mode: &str) -> Resul
 pub(crate) async fn fill(device: &str, directory: &Path, may_format: bool) -> Result<(String, Sentence), ApiError> {
     let missing = || ApiError::refused(sentence!("this node does not see the disk {id}", id = device));
     let path = find(device).await?.ok_or_else(missing)?;
-    let (work, number) = (Path::new(WORK), fs::metadata(&path).map_err(failed("read", &path))?.rdev());
+    let work = Path::new(WORK);
+    let number = fs::metadata(&path).map_err(failed("read", &path))?.rdev();
     // Left by a ricci that was killed.
     for place in [work, directory] {
         if is_mounted(place) && fs::metadata(place).is_ok_and(|about| about.dev() == number) {
@@ -120,7 +122,8 @@ pub(crate) async fn fill(device: &str, directory: &Path, may_format: bool) -> Re
 
 /// Returns whether the target has the files of the source now.
 async fn copy(source: &Path, target: &Path) -> Result<bool, ApiError> {
-    let (incomplete, complete) = (target.join(INCOMPLETE), target.join(COMPLETE));
+    let incomplete = target.join(INCOMPLETE);
+    let complete = target.join(COMPLETE);
     if !complete.exists() {
         run("rm", &["-rf", "--one-file-system", &text(&incomplete)]).await?;
         if !is_unused(target) {

@@ -101,7 +101,8 @@ async fn with_check(port: Port) -> Port {
 
 /// The servers that run here, except those of the node itself. Sends no requests, and measures no folders.
 pub(super) async fn running(sockets: &[Socket]) -> Result<Vec<Profile>, ApiError> {
-    let (mut bus, mut servers) = (Bus::default(), Vec::new());
+    let mut bus = Bus::default();
+    let mut servers = Vec::new();
     for name in bus.active_units(&["*.service", "*.socket", "*.timer", "*.path", "*.target"]).await? {
         if is_needed_by_node(&name) {
             continue;
@@ -114,7 +115,8 @@ pub(super) async fn running(sockets: &[Socket]) -> Result<Vec<Profile>, ApiError
     }
     // The unit with the most parts stands for them, and a service for its socket.
     servers.sort_by_key(|it| (std::cmp::Reverse(it.units().len()), !it.main().id.ends_with(".service")));
-    let (mut listed, mut found) = (BTreeSet::new(), Vec::new());
+    let mut listed = BTreeSet::new();
+    let mut found = Vec::new();
     for server in &servers {
         if listed.contains(&server.main().id) {
             continue;

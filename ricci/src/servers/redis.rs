@@ -64,7 +64,8 @@ impl Config {
     fn keep_snapshot(&self) -> Result<(), ApiError> {
         let path = |name: &str, default: &str| self.directory().join(value(&self.directives, name).unwrap_or(default));
         let snapshot = path("dbfilename", "dump.rdb");
-        let (log, logs) = (path("appendfilename", "appendonly.aof"), path("appenddirname", "appendonlydir"));
+        let log = path("appendfilename", "appendonly.aof");
+        let logs = path("appenddirname", "appendonlydir");
         let changed = |file: &PathBuf| fs::metadata(file).and_then(|about| about.modified()).ok();
         let newest_log = config::entries(&logs).iter().chain([&log]).filter_map(changed).max();
         if changed(&snapshot) <= newest_log {

@@ -95,7 +95,8 @@ pub(super) async fn with(
 ) -> Result<(Vec<(String, DifferenceKind)>, BTreeSet<String>)> {
     let Listing { files, linked, tree, names } =
         ctx.ask(node, Question::Listing { reviewed: reviewed.clone(), is_asked }).await?;
-    let (disk, mut found) = (ctx.scanned(&files, |_, tree| Ok(tree)).await?, Vec::new());
+    let disk = ctx.scanned(&files, |_, tree| Ok(tree)).await?;
+    let mut found = Vec::new();
     for paths in changed(&disk, &tree).chunks(PATHS_PER_QUESTION) {
         let question = Question::Meanings { reviewed: reviewed.clone(), paths: paths.to_vec(), names: ctx.own_names() };
         let theirs: Vec<ContentSummary> = ctx.ask(node, question).await?;
@@ -126,7 +127,9 @@ pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: ScanTrigger)
     } else if paths.is_empty() {
         return Ok(ScanResponse::Fine);
     }
-    let (name, node, mut command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
+    let name = ctx.name.bare();
+    let node = &ctx.me;
+    let mut command = sync_command(&ctx.name, owner);
     linked.retain(|root| paths.iter().any(|path| is_within(path, root)));
     command.extend(
         write_paths(&(&ctx.files.paths | &linked)).map(|paths| format!(" paths=proposed,{}", shell_word(&paths))),

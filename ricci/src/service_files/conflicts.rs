@@ -15,7 +15,8 @@ pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan,
     if plan.held.is_empty() {
         return ScanResponse::Fine;
     }
-    let (name, files) = (ctx.name.bare(), file_list(&plan.held));
+    let name = ctx.name.bare();
+    let files = file_list(&plan.held);
     let mut cause = sentence!(
         "{node} has other settings for {name} than {owner} in files that name a node, and are not copied: {files}",
         node,
@@ -56,7 +57,8 @@ pub(super) fn of_conflict(
     conflict: Conflict,
     paths: &[String],
 ) -> ScanResponse {
-    let (name, files) = (ctx.name.bare(), file_list(paths));
+    let name = ctx.name.bare();
+    let files = file_list(paths);
     let cause = match conflict {
         Conflict::Edited => {
             sentence!("{node} has changes to the files of {name} that {owner} lacks: {files}", node, name, owner, files)

@@ -139,7 +139,8 @@ async fn status(app: &App, life: Duration) -> Result<Arc<ClusterStatus>> {
 impl Context {
     /// `life`: how old the status may be.
     pub(super) async fn new(app: &Arc<App>, name: &ServiceName, life: Duration) -> Result<Self> {
-        let (conf, status) = (conf(app).await?, status(app, life).await?);
+        let conf = conf(app).await?;
+        let status = status(app, life).await?;
         let me = status.nodes.iter().find(|node| node.local).ok_or_else(|| not_running(app))?.name.clone();
         let name = ServiceName::parse(name.as_str());
         let instance = conf.service(&name).map_or(&name, |service| service.instance());
@@ -187,7 +188,8 @@ impl Context {
 
     /// Whether the service could declare a path.
     pub(super) fn allows(&self) -> impl Fn(&str) -> bool + Send + use<> {
-        let (conf, name) = (Arc::clone(&self.conf), self.name.clone());
+        let conf = Arc::clone(&self.conf);
+        let name = self.name.clone();
         move |path: &str| objection(&conf, &name, path).is_none()
     }
 
@@ -225,7 +227,8 @@ impl Context {
         if let Some(objection) = files.objection(&self.conf, &self.name) {
             return Err(objection);
         }
-        let (kept, files) = (Arc::clone(&self.kept), files.clone());
+        let kept = Arc::clone(&self.kept);
+        let files = files.clone();
         off_loop(move || {
             let mut scanner = lock(&kept.scanner);
             let tree = scanner.scan(&files)?;

@@ -64,7 +64,8 @@ pub(super) async fn before_start(ctx: &Context, memory: &ScanHistory, mark: Star
     };
     let untried = options.versions.into_iter().find(|it| !failed.tried.iter().any(|id| id == it.version.id()));
     let Some(earlier) = untried.filter(|_| is_suspect && disk == failed.disk) else { return Ok(ScanResponse::Later) };
-    let (id, files) = (earlier.version.id().to_owned(), file_list(&earlier.plan.take));
+    let id = earlier.version.id().to_owned();
+    let files = file_list(&earlier.plan.take);
     Box::pin(write(ctx, mark, move |replica, _, may_go_on| replica.fall_back(&earlier, clock::now(), may_go_on)))
         .await?;
     tracing::warn!("{} did not start with the changes to {files}; going back to version {id} of its files", ctx.name);

@@ -57,7 +57,9 @@ fn unsettled(replica: &mut Replica, ctx: &Context) -> Result<(ScanResponse, bool
     let version = Arc::new(replica.version(&id)?);
     let is_missed = replica.current().is_none_or(|current| !current.includes(&version));
     let plan = replica.plan(&ctx.files, Arc::clone(&version), &ctx.node_names(&names), None)?.plan;
-    let (name, owner, node) = (ctx.name.bare(), &ctx.me, &version.about.node);
+    let name = ctx.name.bare();
+    let owner = &ctx.me;
+    let node = &version.about.node;
     if is_missed && plan.conflict == Some(Conflict::Forked) {
         return Ok((of_conflict(ctx, [node, owner, owner], Conflict::Forked, &plan.take), has_conflict));
     }
@@ -92,7 +94,8 @@ async fn look_at_edits(
         let disk = replica.scan(&ctx.files)?;
         Ok(replica.edits(&ctx.files, &disk).map(|_| (replica.recorded(), disk)))
     });
-    let (found, now) = (scan.await?, Instant::now());
+    let found = scan.await?;
+    let now = Instant::now();
     let earlier = memory.edited.take();
     let Some((recorded, disk)) = found else { return Ok(ScanResponse::Fine) };
     let edited = memory.edited.insert(earlier.unwrap_or_else(|| Edits::new(recorded, now)));
@@ -101,12 +104,14 @@ async fn look_at_edits(
     if occasion == ScanTrigger::Routine && !edited.have_ended() && restless.is_empty() {
         return Ok(ScanResponse::Editing);
     }
-    let (is_restless, rest) = (!restless.is_empty(), of_restless(ctx, &edited.to_blame(restless.clone())));
+    let is_restless = !restless.is_empty();
+    let rest = of_restless(ctx, &edited.to_blame(restless.clone()));
     let choose = ctx.replica(move |replica, ctx| {
         // A move is the last chance for every file.
         let tree =
             replica.without(Arc::clone(&disk), if occasion == ScanTrigger::Move { Vec::new() } else { restless });
-        let (edits, vanished) = (replica.edits(&ctx.files, &tree), replica.vanished(&ctx.files, &tree));
+        let edits = replica.edits(&ctx.files, &tree);
+        let vanished = replica.vanished(&ctx.files, &tree);
         Ok(edits.map(|edits| (edits, vanished, Candidate { disk, tree, is_restless })))
     });
     let Some((edits, vanished, candidate)) = choose.await? else { return Ok(rest) };
@@ -116,7 +121,9 @@ async fn look_at_edits(
         None => record(ctx, memory, candidate, occasion).await,
     };
     let Err(why) = recorded else { return Ok(if memory.edited.is_some() { rest } else { ScanResponse::Fine }) };
-    let (name, node, command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, &ctx.me));
+    let name = ctx.name.bare();
+    let node = &ctx.me;
+    let command = sync_command(&ctx.name, &ctx.me);
     Ok(ScanResponse::Problem {
         cause: sentence!(
             "The standbys of {name} do not get the changes to {files} on {node}: {why}",
@@ -132,7 +139,9 @@ async fn look_at_edits(
 fn of_restless(ctx: &Context, paths: &[String]) -> ScanResponse {
     let Some(path) = paths.first() else { return ScanResponse::Fine };
     let except = write_paths(&ctx.files.except.iter().chain([path]).cloned().collect()).unwrap_or_default();
-    let (name, node, files) = (ctx.name.bare(), &ctx.me, file_list(paths));
+    let name = ctx.name.bare();
+    let node = &ctx.me;
+    let files = file_list(paths);
     ScanResponse::Problem {
         cause: sentence!(
             "Files of {name} change all the time on {node}, and are not copied: {files}",
@@ -199,7 +208,8 @@ async fn record(ctx: &Context, memory: &mut ScanHistory, candidate: Candidate, o
 /// A standby that misses this finds the version at its next look.
 fn announce(ctx: &Context) {
     for node in ctx.others() {
-        let (ctx, node) = (ctx.clone(), node.clone());
+        let ctx = ctx.clone();
+        let node = node.clone();
         tokio::spawn(async move { drop(Box::pin(ctx.ask::<ScanResponse>(&node, Question::Fetch)).await) });
     }
 }

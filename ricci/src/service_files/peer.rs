@@ -79,7 +79,8 @@ pub(super) struct Listing {
 impl Context {
     pub(super) async fn ask<T: DeserializeOwned>(&self, node: &NodeName, question: Question) -> Result<T> {
         static CLIENTS: Mutex<BTreeMap<NodeName, Arc<PeerClient>>> = Mutex::new(BTreeMap::new());
-        let (places, silent) = (places(&self.app), || sentence!("ricci on {node} is not responding", node));
+        let places = places(&self.app);
+        let silent = || sentence!("ricci on {node} is not responding", node);
         let key = places.corosync_key().await.ok_or_else(|| sentence!("{node} has no corosync key", node = self.me))?;
         let known = lock(&CLIENTS).get(node).cloned();
         let peer = match known {

@@ -67,7 +67,8 @@ pub(super) async fn take(ctx: &Context, taking: IncomingVersion, adopts: bool) -
     if taking.plan.take.is_empty() {
         return ctx.replica(move |replica, _| if adopts { replica.adopt(&taking) } else { Ok(()) }).await;
     }
-    let (id, files) = (taking.version.id().to_owned(), file_list(&taking.plan.take));
+    let id = taking.version.id().to_owned();
+    let files = file_list(&taking.plan.take);
     if let Err(why) = Box::pin(write_unless_worse(ctx, &taking, adopts)).await {
         return Box::pin(ctx.store.undo()).await.and(Err(why));
     }
@@ -93,13 +94,15 @@ async fn write_unless_worse(ctx: &Context, taking: &IncomingVersion, adopts: boo
 /// Returns the failures beyond those `before`. Without any, the change is complete.
 async fn write_and_test(ctx: &Context, taking: IncomingVersion, adopts: bool, before: &[Text]) -> Result<Vec<Text>> {
     // A start after this line changes the mark, and one before it shows in the status.
-    let (start, store) = (ctx.store.last_start(), ctx.store.clone());
+    let start = ctx.store.last_start();
+    let store = ctx.store.clone();
     let now = ctx.renewed().await?;
     if now.owner() != ctx.owner() || now.files != ctx.files || now.is_changing_here() {
         return Err(interrupted());
     }
     let may_go_on = move || store.last_start() == start;
-    let (written, may_write) = (taking.clone(), may_go_on.clone());
+    let written = taking.clone();
+    let may_write = may_go_on.clone();
     let change = ctx.replica(move |replica, _| replica.apply(&written, clock::now(), &may_write)).await?;
     Box::pin(change.reload_units()).await?;
     let mut failures = ctx.test().await?;
@@ -126,10 +129,12 @@ pub(super) async fn look(
     if memory.chosen.is_some() {
         return Ok(ScanResponse::Later);
     }
-    let (names, offered) = (ctx.node_names(&offer.names), Arc::clone(&version));
+    let names = ctx.node_names(&offer.names);
+    let offered = Arc::clone(&version);
     let taking = ctx.replica(move |replica, ctx| replica.plan(&ctx.files, offered, &names, None)).await;
     let taking = taking.inspect_err(|_| memory.offered = None)?;
-    let (plan, tree) = (taking.plan.clone(), Arc::clone(&version.tree));
+    let plan = taking.plan.clone();
+    let tree = Arc::clone(&version.tree);
     // What an upgrade has changed on one node is no edit.
     let upgrade = upgrade(owner, &offer, &plan.take).await;
     if !plan.is_whole() && (upgrade.is_none() || plan.conflict == Some(Conflict::Newer)) {
@@ -157,7 +162,9 @@ pub(super) async fn look(
     )
     .await?;
     Box::pin(served::follow(ctx, owner, offer.served)).await?;
-    let (name, node, command) = (ctx.name.bare(), &ctx.me, sync_command(&ctx.name, owner));
+    let name = ctx.name.bare();
+    let node = &ctx.me;
+    let command = sync_command(&ctx.name, owner);
     Ok(match taken {
         Err(why) if plan.take.is_empty() => ScanResponse::Unchecked(why),
         Err(why) => ScanResponse::Problem {
@@ -182,7 +189,8 @@ fn decline(
     taking: &IncomingVersion,
     offer: Offer,
 ) -> Result<ScanResponse> {
-    let (IncomingVersion { version, plan, .. }, own) = (taking, replica.current());
+    let IncomingVersion { version, plan, .. } = taking;
+    let own = replica.current();
     if plan.conflict == Some(Conflict::Newer) {
         replica.settle()?;
     } else {

@@ -67,7 +67,8 @@ async fn differences(app: &Arc<App>, query: CompareFiles) -> Result<FileDifferen
         lock(&ctx.kept.reviews).add(review, Arc::clone(&tree));
     }
     let edited = lock(&ctx.kept.reviews).edits_since(review, &files, &tree);
-    let (is_review_lost, edited) = (edited.is_none(), edited.unwrap_or_default());
+    let is_review_lost = edited.is_none();
+    let edited = edited.unwrap_or_default();
     let missing = files.paths.iter().filter(|path| files.covers(path) && !tree.contains_key(*path)).cloned().collect();
     let Some(node) = with else {
         *lock(&ctx.kept.reviewed) = Some((files.clone(), Instant::now()));
@@ -147,7 +148,8 @@ async fn perform_between_starts(app: Arc<App>, step: FilesStep) -> Result<Senten
 async fn perform(app: &Arc<App>, FilesStep { service, files, action, review }: FilesStep) -> Result<Sentence> {
     let first = Context::new(app, &service, STATUS_LIFE).await?;
     let mut memory = first.kept.memory.lock().await;
-    let (mut ctx, begun) = (first.renewed().await?, Instant::now());
+    let mut ctx = first.renewed().await?;
+    let begun = Instant::now();
     while action != FilesAction::Keep && ctx.files != files {
         if begun.elapsed() > ACTIVATION_WAIT {
             return Err(sentence!("{node} has other paths in its cluster.conf", node = ctx.me));
@@ -186,7 +188,8 @@ async fn record(ctx: &Context, offers: Vec<Offer>) -> Result<Sentence> {
 }
 
 async fn choose(ctx: &Context, version: Option<String>, also: BTreeSet<String>) -> Result<Sentence> {
-    let (mut offers, mut written) = (Vec::<Offer>::new(), Vec::new());
+    let mut offers = Vec::<Offer>::new();
+    let mut written = Vec::new();
     for node in ctx.others() {
         offers.push(ctx.ask(node, Question::Offer { known: None }).await?);
     }
@@ -220,10 +223,12 @@ async fn take(ctx: &Context, memory: &mut ScanHistory, from: &NodeName, also: BT
     let offered = Box::pin(standby::fetch(ctx, memory, from)).await?;
     let (version, offer) =
         offered.ok_or_else(|| sentence!("{node} has other paths in its cluster.conf", node = from))?;
-    let (names, also) = (ctx.node_names(&offer.names), FileSet { paths: also, ..FileSet::default() });
+    let names = ctx.node_names(&offer.names);
+    let also = FileSet { paths: also, ..FileSet::default() };
     let result = sentence!("{node} has version {id}", node = ctx.me, id = version.id());
     let taking = ctx.replica(move |replica, ctx| replica.plan(&ctx.files, version, &names, Some(&also))).await?;
-    let (written, version) = (taking.plan.take.clone(), Arc::clone(&taking.version));
+    let written = taking.plan.take.clone();
+    let version = Arc::clone(&taking.version);
     let taken = standby::take(ctx, taking, true).await;
     taken.map_err(|why| sentence!("{node} has not taken the new files: {why}", node = ctx.me, why))?;
     ctx.replica(move |replica, _| replica.leave_unsettled(&version, offer.names, false)).await?;

@@ -62,7 +62,9 @@ pub(crate) fn writers(is_wanted: &dyn Fn(&Path) -> bool) -> Vec<String> {
     };
     let writer = |process: PathBuf| {
         let pid: u32 = process.file_name()?.to_str()?.parse().ok()?;
-        entries(process.join("fd")).any(writes).then_some(())?;
+        if !entries(process.join("fd")).any(writes) {
+            return None;
+        }
         Some(format!("{} ({pid})", value(process.join("comm"))?))
     };
     entries("/proc").filter_map(writer).collect()

@@ -18,7 +18,9 @@ const REPORT: [&str; 5] = ["--foreign", "--shared", "--nolocking", "--nohints", 
 
 /// The output of lvmdevices; `None` if LVM uses no devices file.
 async fn entries() -> Option<String> {
-    Path::new("/etc/lvm/devices").exists().then_some(())?;
+    if !Path::new("/etc/lvm/devices").exists() {
+        return None;
+    }
     Some(run("lvm", &["lvmdevices"]).await.ok()?.stdout)
 }
 

@@ -157,7 +157,8 @@ async fn wait_connected(resource: &Resource) -> Result<(), ApiError> {
     for minor in &resource.minors {
         let words = ["wait-connect", &minor.to_string(), &limits[0], &limits[1], &limits[2]];
         if !end_of("drbdsetup", &words).await?.is_success() {
-            let (name, port) = (&resource.name, resource.port.unwrap_or_default());
+            let name = &resource.name;
+            let port = resource.port.unwrap_or_default();
             return Err(refused(&sentence!(
                 "the DRBD resource {name} cannot connect to the other node; allow TCP port {port} between the nodes",
                 name,

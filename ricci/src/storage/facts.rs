@@ -249,7 +249,8 @@ pub(super) fn clustered_groups(warnings: &str) -> Vec<String> {
 }
 
 fn read_groups(groups: &str, volumes: &str) -> Result<Vec<VolumeGroup>, serde_json::Error> {
-    let (groups, volumes): (Report, Report) = (serde_json::from_str(groups)?, serde_json::from_str(volumes)?);
+    let groups: Report = serde_json::from_str(groups)?;
+    let volumes: Report = serde_json::from_str(volumes)?;
     let volumes: Vec<VolumeRow> = volumes.report.into_iter().flat_map(|rows| rows.lv).collect();
     let of = |name: &str| {
         let own = volumes.iter().filter(|row| row.vg_name == name);

@@ -99,7 +99,8 @@ async fn start_daemon(new_initiator: bool) -> Result<(), ApiError> {
 
 /// Returns the session through this portal, if there is one. With another portal, multipath must take the disks first.
 async fn check_other_portals(portal: &str, target: &str) -> Result<Option<Session>, ApiError> {
-    let (mut own, mut has_other) = (None, false);
+    let mut own = None;
+    let mut has_other = false;
     for session in report::sessions().await?.into_iter().filter(|session| session.target == target) {
         if portals::is_same(&session, portal).await {
             own = Some(session);

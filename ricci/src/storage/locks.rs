@@ -55,7 +55,8 @@ pub(super) async fn add_journals(group: &str, volume: &str, wanted: usize) -> Re
     let present = sizes.len();
     // By default gfs2_jadd uses 128 MB, even on a small file system.
     if let Some(bytes) = sizes.first().filter(|_| present < wanted) {
-        let (count, size_mb) = ((wanted - present).to_string(), (bytes >> 20).max(ADDED_JOURNAL_MB_MIN).to_string());
+        let count = (wanted - present).to_string();
+        let size_mb = (bytes >> 20).max(ADDED_JOURNAL_MB_MIN).to_string();
         run("gfs2_jadd", &["-q", "-j", &count, "-J", &size_mb, &mount_point]).await?;
     }
     Ok(sentence!("{group}/{volume} has {count} journals", group, volume, count = present.max(wanted)))

@@ -37,7 +37,8 @@ pub(super) async fn at_boot(target: &str) -> Vec<Session> {
 fn read_automatic(records: &str) -> Vec<Session> {
     let automatic = |record: &str| {
         let value = |name: &str| record.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(" = "));
-        let (host, port) = (value("node.conn[0].address")?, value("node.conn[0].port")?);
+        let host = value("node.conn[0].address")?;
+        let port = value("node.conn[0].port")?;
         let portal = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
         let is_automatic = ["node.startup", "node.conn[0].startup"].map(value).contains(&Some("automatic"));
         is_automatic.then_some(Session { portal, target: value("node.name")?.to_owned() })

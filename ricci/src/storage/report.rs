@@ -43,7 +43,8 @@ pub(super) async fn read() -> Result<NodeStorage, ApiError> {
     });
     let (disks, groups, sessions, (initiator, fstab)) = tokio::join!(disks(), groups(), sessions(), files);
     let (drbd, addresses, missing_modules) = tokio::join!(drbd::read(), addresses(), missing_modules());
-    let (groups, disks) = (groups?, disks?);
+    let groups = groups?;
+    let disks = disks?;
     Ok(NodeStorage {
         initiator,
         sessions: sessions?,
@@ -107,7 +108,8 @@ pub(super) async fn sessions() -> Result<Vec<Session>, ApiError> {
 pub(super) fn read_sessions(text: &str) -> Vec<Session> {
     let session = |line: &str| {
         let mut words = line.split_whitespace().skip(2);
-        let (portal, target) = (words.next()?, words.next()?);
+        let portal = words.next()?;
+        let target = words.next()?;
         Some(Session { portal: portal.split(',').next()?.to_owned(), target: target.to_owned() })
     };
     text.lines().filter_map(session).collect()

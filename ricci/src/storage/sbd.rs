@@ -97,7 +97,8 @@ async fn refuse_container() -> Result<(), ApiError> {
 }
 
 pub(super) async fn format(disks: &[String], timeout_s: u64, erase: &[String]) -> Result<Sentence, ApiError> {
-    let (timeout, msgwait) = (timeout_s.to_string(), sbd::msgwait_s(timeout_s).to_string());
+    let timeout = timeout_s.to_string();
+    let msgwait = sbd::msgwait_s(timeout_s).to_string();
     let mut pending = Vec::new();
     for id in disks {
         let found = disk::find(id).await?;

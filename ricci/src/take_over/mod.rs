@@ -223,7 +223,8 @@ async fn release_services(app: &App, record: &TakeOverStore) -> Result<(), ApiEr
 async fn pause_keepalived() -> Result<(), ApiError> {
     if is_active("keepalived").await? {
         systemctl::run(&["stop", CONTINUE_TIMER], QUERY_WAIT).await?;
-        let (unit, delay) = (format!("--unit={CONTINUE_TIMER}"), format!("--on-active={}", calls::KEEPALIVED_PAUSE_S));
+        let unit = format!("--unit={CONTINUE_TIMER}");
+        let delay = format!("--on-active={}", calls::KEEPALIVED_PAUSE_S);
         let timer = [unit.as_str(), &delay, "--timer-property=AccuracySec=1s", "--collect"];
         run("systemd-run", &[&timer[..], &[systemctl::NAME, "kill", "--signal", "CONT", "keepalived"]].concat())
             .await?;

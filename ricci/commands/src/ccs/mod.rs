@@ -263,7 +263,8 @@ fn check_conf(options: &Options) -> Result<String, CcsError> {
     if loaded.has_errors() {
         return Err(CcsError::new(format!("{name} has errors; correct them first")));
     }
-    let (home, credentials) = (StateFolder::open()?, options.credentials());
+    let home = StateFolder::open()?;
+    let credentials = options.credentials();
     let hosts = Hosts::new(options, &home, &credentials);
     match &target {
         Target::Host(remote) => hosts.compare(&text, Some(&remote.address)),
@@ -295,7 +296,8 @@ fn compare_members() -> Result<String, CcsError> {
 fn operate(command: &str, options: &Options) -> Result<String, CcsError> {
     let remote = NodeConnection::selected(options, CcsError::new(format!("--{command} requires -h HOST")))?;
     let kind = if command.starts_with("start") { HostOperationKind::Start } else { HostOperationKind::Stop };
-    let (home, credentials) = (StateFolder::open()?, options.credentials());
+    let home = StateFolder::open()?;
+    let credentials = options.credentials();
     let hosts = Hosts::new(options, &home, &credentials);
     if kind == HostOperationKind::Stop {
         tasks::list::warn_of_claims(&remote);
@@ -320,7 +322,8 @@ fn operate(command: &str, options: &Options) -> Result<String, CcsError> {
 }
 
 fn sync(options: &Options) -> Result<(), CcsError> {
-    let (home, credentials) = (StateFolder::open()?, options.credentials());
+    let home = StateFolder::open()?;
+    let credentials = options.credentials();
     let hosts = Hosts::new(options, &home, &credentials);
     match (&options.host, &options.file) {
         (Some(host), _) => hosts.sync(&NodeConnection::open(&home, host, &credentials)?),

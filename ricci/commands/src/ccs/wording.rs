@@ -42,7 +42,8 @@ pub(super) fn line(step: &StepRecord, text: &Text) -> String {
 
 pub(super) fn step_done(task: &SavedTask, step: &StepRecord, text: &Text) -> String {
     let SavedTask { plan, addresses, notes, .. } = task;
-    let (name, line) = (step.name.as_str(), line(step, text));
+    let name = step.name.as_str();
+    let line = line(step, text);
     match plan {
         Plan::DestroyCluster(_) => {
             let own = addresses

@@ -14,7 +14,8 @@ pub(super) fn render(out: &mut String, page: &Page<'_>) {
         if !out.ends_with("\n\n") {
             out.push('\n');
         }
-        let (name, kind) = (service.name.bare(), database.kind.title());
+        let name = service.name.bare();
+        let kind = database.kind.title();
         line(out, &format!("Database {name} ({kind}): {}", protection(page, database)));
         for copy in &database.copies {
             line(out, &format!("  {:<12} : {}", copy.node.as_str(), state(page, database, copy)));

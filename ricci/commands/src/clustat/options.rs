@@ -122,11 +122,18 @@ pub(crate) enum CliAction {
 
 pub(crate) fn parse(arguments: Vec<String>) -> CliAction {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
-    let (mut options, mut why, mut lost, mut detection) = (Options::default(), None, None, false);
-    let (mut diagnose, mut problems) = (false, false);
-    let (mut ready, mut tries) = (false, false);
-    let (mut survival, mut pairs) = (false, false);
-    let (mut bundle, mut order) = (false, BundleOptions::default());
+    let mut options = Options::default();
+    let mut why = None;
+    let mut lost = None;
+    let mut detection = false;
+    let mut diagnose = false;
+    let mut problems = false;
+    let mut ready = false;
+    let mut tries = false;
+    let mut survival = false;
+    let mut pairs = false;
+    let mut bundle = false;
+    let mut order = BundleOptions::default();
     for item in getopt.by_ref() {
         match item {
             Item::Flag('I') => return CliAction::LocalId,

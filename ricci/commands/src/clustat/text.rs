@@ -244,7 +244,8 @@ fn render_client_check(out: &mut String, page: &Page<'_>, check: &ClientCheckSta
     line(out, &format!("  Client Check    : {} ({}): {state}", check.name, check.target));
     for probe in &check.probes {
         let result = probe.response_time().into_iter().chain(probe.failure.as_ref().map(|text| one_line(text)));
-        let (result, age_s) = (result.collect::<Vec<_>>().join(", "), page.now.since_ms(probe.at) / 1000);
+        let result = result.collect::<Vec<_>>().join(", ");
+        let age_s = page.now.since_ms(probe.at) / 1000;
         line(out, &format!("    From {:<8} : {result}, {age_s} s ago", probe.node));
     }
     if let Some(reaction) = check.reaction {
@@ -320,8 +321,10 @@ fn render_watchdogs(out: &mut String, page: &Page<'_>) {
         if index == 0 {
             out.push('\n');
         }
-        let (device, driver) = (one_line(&watchdog.device), one_line(&watchdog.driver));
-        let (timeout, wait) = (watchdog.timeout_ms / 1000, watchdog.wait_ms.div_ceil(1000));
+        let device = one_line(&watchdog.device);
+        let driver = one_line(&watchdog.driver);
+        let timeout = watchdog.timeout_ms / 1000;
+        let wait = watchdog.wait_ms.div_ceil(1000);
         line(out, &format!("Watchdog of {name}: {device} ({driver}), timeout {timeout} s; the others wait {wait} s"));
     }
 }

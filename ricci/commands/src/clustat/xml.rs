@@ -35,7 +35,8 @@ fn render_cluster(out: &mut String, page: &Page<'_>) {
     let name = &page.status.cluster;
     // Readers expect a number.
     let generation = page.generation.unwrap_or(0);
-    let (name, id) = (escape(name), cluster_id(name));
+    let id = cluster_id(name);
+    let name = escape(name);
     put(out, format_args!("  <cluster name=\"{name}\" id=\"{id}\" generation=\"{generation}\"/>\n"));
     let group_member = page.services_known && page.status.nodes.iter().any(|node| node.local && runs_rgmanager(node));
     if page.status.quorum.quorate {

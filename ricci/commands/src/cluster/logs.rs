@@ -83,7 +83,8 @@ async fn fill(selection: &mut Selection, journalctl: &mut Child) -> Result<(), L
     let (Some(stdout), Some(stderr)) = (journalctl.stdout.take(), journalctl.stderr.take()) else {
         return Err(io::Error::from(io::ErrorKind::BrokenPipe).into());
     };
-    let (mut lines, mut line) = (BufReader::new(stdout), Vec::new());
+    let mut lines = BufReader::new(stdout);
+    let mut line = Vec::new();
     while (&mut lines).take(ENTRY_MAX_BYTES).read_until(b'\n', &mut line).await? > 0 {
         if JournalRecord::parse(&line).is_some_and(|record| !selection.take(record)) {
             return Ok(());

@@ -157,9 +157,14 @@ pub(super) enum CliAction {
 
 pub(super) fn parse(arguments: Vec<String>) -> CliAction {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
-    let (mut wanted, mut member, mut by_domain) = (None, None, false);
-    let (mut wait, mut plan, mut output) = (true, false, Output::Text);
-    let (mut rebalance, mut apply) = (false, false);
+    let mut wanted = None;
+    let mut member = None;
+    let mut by_domain = false;
+    let mut wait = true;
+    let mut plan = false;
+    let mut output = Output::Text;
+    let mut rebalance = false;
+    let mut apply = false;
     let mut wish = RiskOptions::default();
     for item in getopt.by_ref() {
         match item {

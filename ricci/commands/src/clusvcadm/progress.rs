@@ -36,7 +36,8 @@ impl Progress {
         let room = terminal_width().saturating_sub(opening.chars().count() + 2);
         let _ = write!(stdout.lock(), "{KEEP}").and_then(|()| stdout.lock().flush());
         let ended = Arc::new(Mutex::new(false));
-        let (drawn, service) = (Arc::clone(&ended), service.clone());
+        let drawn = Arc::clone(&ended);
+        let service = service.clone();
         std::thread::spawn(move || {
             watch(&service, |text| {
                 let ended = drawn.lock().unwrap_or_else(PoisonError::into_inner);

@@ -37,7 +37,9 @@ pub(super) fn run(RiskOptions { risk, reason, days }: RiskOptions, output: Outpu
         ConnectError::Forbidden => denied(),
         ConnectError::Other(failed) => failed,
     })?;
-    let (status, now, key) = (ask_status(&mut client)?, clock::now(), key.trim().to_owned());
+    let status = ask_status(&mut client)?;
+    let now = clock::now();
+    let key = key.trim().to_owned();
     let problems = health(&Observation::Live(&status), &[], &Records::of_members(&status), now).problems;
     let open = problems.iter().filter(|it| accepts && it.kind.can_be_accepted()).map(|it| &it.key);
     let accepted = status.evidence.iter().flat_map(|it| &it.accepted).map(|it| &it.key);

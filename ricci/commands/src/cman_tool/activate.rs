@@ -86,7 +86,8 @@ pub(super) fn activate(terms: ActivationOptions) -> Result<(), String> {
 
 /// cluster.conf, or the version of it that a client of the original protocol has stored.
 fn newest() -> Result<(PathBuf, String), String> {
-    let (path, stored_path) = (default_path(), stored_conf::path());
+    let path = default_path();
+    let stored_path = stored_conf::path();
     let text = read(&path).map_err(|error| model::chain(&error))?;
     let stored = read(&stored_path).unwrap_or_default();
     Ok(match stored_conf::pending(&stored, Some(&text)) {

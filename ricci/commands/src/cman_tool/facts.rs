@@ -101,7 +101,8 @@ async fn of_corosync(limit: Duration) -> Result<Facts, QueryError> {
     let limit = time_limit::query_limit(limit);
     let keys = ["totem.cluster_name", "nodelist.node.", "runtime.members.", "quorum.two_node"];
     let (votes, values) = tokio::join!(query::votes(limit), query::values_with(&keys, limit));
-    let (votes, values) = (votes?, values?);
+    let votes = votes?;
+    let values = values?;
     let nodes = votes.nodes.iter().map(|entry| NodeFacts {
         id: entry.node,
         name: name_of(&values, entry.node),

@@ -150,7 +150,8 @@ pub fn render_nodes(facts: &Facts, view: &NodesView) -> Option<String> {
     out.push_str("Node  Sts   Inc   Joined               Name\n");
     for node in nodes {
         let joined = if node.is_member { node.joined.as_deref().unwrap_or(JOINED_UNKNOWN) } else { "" };
-        let (state, name) = (state(node), name(node));
+        let state = state(node);
+        let name = name(node);
         let _ = writeln!(out, "{:>4}   {state}  {:>5}   {joined:<19}  {name}", node.id.0, node.joins);
         if view.fencing {
             let _ = match &node.last_fenced {

@@ -16,7 +16,8 @@ pub(super) struct Arguments {
 
 impl Arguments {
     pub(super) fn parse(words: &[String], known: &[OptionSpec]) -> Result<Self, CrmError> {
-        let (mut parsed, mut words) = (Self::default(), words.iter());
+        let mut parsed = Self::default();
+        let mut words = words.iter();
         while let Some(word) = words.next() {
             let mut next =
                 || words.next().cloned().ok_or_else(|| CrmError(Code::Usage, format!("{word} needs a value")));

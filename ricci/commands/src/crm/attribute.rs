@@ -66,7 +66,8 @@ pub(super) fn attrd_updater(words: &[String], cluster: &Cluster) -> Result<Effec
     if call.has("refresh") {
         return Ok(Effect::default());
     }
-    let (node, name) = (cluster.node_name(call.get("node"))?, name(&call)?);
+    let node = cluster.node_name(call.get("node"))?;
+    let name = name(&call)?;
     if call.has("update") || call.has("delete") {
         return Ok(write(&call, Scope::Boot(node), name.to_owned()));
     }

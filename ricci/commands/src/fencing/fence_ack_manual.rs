@@ -76,7 +76,8 @@ pub fn main() -> ExitCode {
 /// The error is either requested text (usage, version) or a message about invalid arguments.
 fn parse(arguments: Vec<String>) -> Result<Options, Result<String, String>> {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
-    let (mut nodes, mut ask) = (Vec::new(), true);
+    let mut nodes = Vec::new();
+    let mut ask = true;
     for item in getopt.by_ref() {
         match item {
             Item::Value(_, name) => nodes.push(name),

@@ -165,7 +165,8 @@ fn lock() -> Result<Option<File>, String> {
 
 fn check_nodes(options: &Options, conf: &Conf, status: Option<&ClusterStatus>) -> Result<u8, String> {
     let mut code = 0;
-    let (now, zone) = (clock::now(), Zone::local());
+    let now = clock::now();
+    let zone = Zone::local();
     for node in &conf.nodes {
         if node.methods.is_empty() {
             complain(&format!("fence_check: {} has no fence method in cluster.conf", node.name));

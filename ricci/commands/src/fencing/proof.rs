@@ -54,7 +54,8 @@ enum FenceProgress {
 
 /// Returns when the node is fenced.
 pub(super) fn wait_until_fenced(socket: &Path, victim: Victim, client: &Client<'_>) -> anyhow::Result<()> {
-    let (begun, mut last_heard) = (Instant::now(), Instant::now());
+    let begun = Instant::now();
+    let mut last_heard = Instant::now();
     loop {
         match follow(socket, victim, begun, &mut last_heard) {
             Ok(FenceProgress::Fence(node)) => return fence(socket, &node, client),

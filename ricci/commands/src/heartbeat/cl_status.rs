@@ -268,7 +268,8 @@ fn of_node(job: &Job, status: &ClusterStatus) -> Result<StatusOutput, StatusErro
         }
         "listhblinks" => Ok(StatusOutput(list_links(job, of_name(&ask_links()?, &node.name)), 0)),
         _ => {
-            let (links, wanted) = (ask_links()?, &job.arguments[1]);
+            let links = ask_links()?;
+            let wanted = &job.arguments[1];
             let Some(link) = of_name(&links, &node.name).iter().find(|link| link_name(link) == *wanted) else {
                 return Err(StatusError(format!("{name} has no link {wanted}"), EXIT_OTHER));
             };

@@ -130,7 +130,8 @@ impl Reader {
             StreamItem::Change { position, facts, .. } => (position, &facts[..]),
             StreamItem::Alive { position } => (position, &[][..]),
         };
-        let (uname, zone) = (rustix::system::uname(), Zone::local());
+        let uname = rustix::system::uname();
+        let zone = Zone::local();
         let host = uname.nodename().to_string_lossy();
         for fact in facts {
             print(&line(fact, &host, zone));

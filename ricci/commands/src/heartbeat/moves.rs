@@ -180,7 +180,8 @@ fn select(
         level(conf, service, here.id, situation) != RatingLevel::Illegal
     };
     let selected = running.filter(|(service, owner)| {
-        let (is_here, is_ours) = (*owner == &here.name, is_home(conf, service, &here.name));
+        let is_here = *owner == &here.name;
+        let is_ours = is_home(conf, service, &here.name);
         match direction {
             Direction::Away => is_here && matches(class, is_ours),
             Direction::Here => {

@@ -95,7 +95,8 @@ fn render_quiet(out: &mut String, delta: &Delta) {
     for service in &delta.services {
         for attribute in &service.attributes {
             let shown = |value: &Option<String>| value.clone().unwrap_or_else(|| "(none)".to_owned());
-            let (old, new) = (shown(&attribute.old), shown(&attribute.new));
+            let old = shown(&attribute.old);
+            let new = shown(&attribute.new);
             line(out, &format!("{} {}: {old} -> {new}", service.name, attribute.name));
         }
         let names: BTreeSet<&ResourceName> = service.tree.reconfigure.iter().collect();

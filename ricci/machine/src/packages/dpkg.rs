@@ -39,7 +39,9 @@ pub(super) fn parse_status(status: &str) -> BTreeMap<String, Package> {
         let field = |name: &str| {
             Some(block.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.to_owned())
         };
-        let (name, version, architecture) = (field("Package:")?, field("Version:")?, field("Architecture:")?);
+        let name = field("Package:")?;
+        let version = field("Version:")?;
+        let architecture = field("Architecture:")?;
         let source = field("Source:").unwrap_or_else(|| name.clone());
         (!block.contains(" ok config-files\n")).then_some((name, Package { source, version, architecture }))
     };
@@ -99,7 +101,9 @@ pub(super) fn working_on(files: &[String], units: &[String]) -> Option<String> {
 pub(super) fn unfinished<'a>(texts: impl IntoIterator<Item = &'a str>) -> Vec<(&'a str, &'a str)> {
     let entry = |block: &'a str| {
         let field = |name: &str| block.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
-        field("Essential:").is_none_or(|value| value != "yes").then_some(())?;
+        if field("Essential:").is_some_and(|value| value == "yes") {
+            return None;
+        }
         Some(((field("Package:")?, field("Architecture:")?), field("Status:")?.rsplit(' ').next()?))
     };
     let states: BTreeMap<_, _> = texts.into_iter().flat_map(|text| text.split("\n\n")).filter_map(entry).collect();

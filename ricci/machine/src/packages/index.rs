@@ -24,7 +24,8 @@ impl Packages {
     /// Blocks after packages have changed.
     pub fn read() -> Arc<Self> {
         static KEPT: Mutex<Option<(Option<FileIdentity>, Arc<Packages>)>> = Mutex::new(None);
-        let (mut kept, identity) = (lock(&KEPT), FileIdentity::of(Path::new(dpkg::STATUS)));
+        let mut kept = lock(&KEPT);
+        let identity = FileIdentity::of(Path::new(dpkg::STATUS));
         kept.take_if(|(read, _)| *read != identity);
         Arc::clone(&kept.get_or_insert_with(|| (identity, Arc::new(Self::index()))).1)
     }

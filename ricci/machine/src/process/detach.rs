@@ -89,7 +89,8 @@ fn write_pid_file(path: &Path, pid: u32) -> Result<(), FileError> {
 pub fn find(pid_file: &Path) -> Option<Daemon> {
     let text = fs::read_to_string(pid_file).ok()?;
     let (pid, started) = text.trim().split_once(' ')?;
-    let (pid, started) = (pid.parse::<u32>().ok()?, started.parse::<u64>().ok()?);
+    let pid = pid.parse::<u32>().ok()?;
+    let started = started.parse::<u64>().ok()?;
     let handle = pidfd_open(Pid::from_raw(i32::try_from(pid).ok()?)?, PidfdFlags::empty()).ok()?;
     // Compare after opening the handle: from then on, the ID cannot be reused unnoticed.
     (start_time(pid) == Some(started)).then_some(Daemon { handle })

@@ -76,7 +76,8 @@ pub async fn stdout_if_success(program: &str, arguments: &[&str], wait: Duration
 impl Run<'_> {
     /// For messages: the program that does the work, which `env` and `docker` may only start.
     pub fn name(&self) -> PathBuf {
-        let (mut program, mut words) = (self.program, self.arguments.iter().copied());
+        let mut program = self.program;
+        let mut words = self.arguments.iter().copied();
         while program == Path::new("env")
             && let Some(word) = words.next()
         {

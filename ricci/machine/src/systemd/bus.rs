@@ -98,8 +98,10 @@ impl Bus {
     pub async fn state(&mut self, name: &str) -> Result<Unit, BusError> {
         let path = path_of(name);
         let get = |property| method(&path, PROPERTIES, "Get").build(&("org.freedesktop.systemd1.Unit", property));
-        let (active, job) = (get("ActiveState")?, get("Job")?);
-        let (active, job) = (self.call(active).await?, self.call(job).await?);
+        let active = get("ActiveState")?;
+        let job = get("Job")?;
+        let active = self.call(active).await?;
+        let job = self.call(job).await?;
         let properties = BTreeMap::from([("ActiveState", active.deserialize()?.0), ("Job", job.deserialize()?.0)]);
         Ok(Unit::from_properties(name, &properties))
     }

@@ -92,7 +92,8 @@ impl Server {
                 return Ok(unit);
             }
         }
-        let (unit, alias) = (with_processes(bus, name).await?, name.to_owned());
+        let unit = with_processes(bus, name).await?;
+        let alias = name.to_owned();
         if !unit.is_missing() || !unit.is_at_rest() {
             return Ok(unit);
         }
@@ -108,7 +109,8 @@ impl Server {
             let mut related: BTreeSet<String> =
                 unit.parts.iter().chain(&unit.triggers).chain(&unit.triggered_by).cloned().collect();
             // When systemd reloads its units, it forgets which socket has started an instance.
-            let (socket, instances) = (unit.id.clone(), unit.instances());
+            let socket = unit.id.clone();
+            let instances = unit.instances();
             if let Some(beginning) = &instances {
                 let active = bus.active_units(&[&format!("{beginning}*.service")]).await?;
                 if connections == Connections::Sample {

@@ -274,7 +274,8 @@ impl Unit {
 
     /// Why it does not run, for people.
     pub fn cause(&self) -> String {
-        let (id, status) = (&self.id, self.main_status);
+        let id = &self.id;
+        let status = self.main_status;
         match self.result.as_str() {
             _ if self.is_active() => format!("all processes of {id} have ended"),
             "exit-code" if status > 0 => format!("{id} exited with status {status}"),

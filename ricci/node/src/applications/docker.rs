@@ -191,7 +191,8 @@ fn escaped(text: &str) -> String {
 /// The body of a response; `None` if there is no such object. With HTTP/1.0, it ends with the connection.
 fn read_response(bytes: &[u8]) -> Result<Option<&[u8]>> {
     let end = bytes.windows(4).position(|it| it == b"\r\n\r\n").ok_or(DockerError::Unreadable)?;
-    let (head, body) = (String::from_utf8_lossy(&bytes[..end]), &bytes[end + 4..]);
+    let head = String::from_utf8_lossy(&bytes[..end]);
+    let body = &bytes[end + 4..];
     match head.split(' ').nth(1).and_then(|status| status.parse::<u16>().ok()).ok_or(DockerError::Unreadable)? {
         // 304: the container has that state already.
         200..=299 | 304 => Ok(Some(body)),
@@ -212,7 +213,8 @@ async fn call_within(limit: Duration, method: &str, path: &str, body: Option<Val
     let body = body.map(|body| body.to_string()).unwrap_or_default();
     let head = format!("{method} {path} HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: {}", body.len());
     let exchange = async {
-        let (mut stream, mut bytes) = (UnixStream::connect(SOCKET).await?, Vec::new());
+        let mut stream = UnixStream::connect(SOCKET).await?;
+        let mut bytes = Vec::new();
         stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await?;
         stream.take(ANSWER_MAX_BYTES).read_to_end(&mut bytes).await.map(|_| bytes)
     };
@@ -360,7 +362,8 @@ pub async fn create_network(definition: Value) -> Result<()> {
 
 pub async fn volume(name: &str) -> Result<Option<Volume>> {
     Ok(get::<Value>(&format!("/volumes/{}", escaped(name))).await?.map(|it| {
-        let (device, mountpoint) = (text(&it["Options"]["device"]), text(&it["Mountpoint"]));
+        let device = text(&it["Options"]["device"]);
+        let mountpoint = text(&it["Mountpoint"]);
         Volume {
             own_folder: (it["Driver"] == "local" && device.is_empty()).then(|| mountpoint.clone()),
             device,

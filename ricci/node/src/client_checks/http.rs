@@ -26,7 +26,8 @@ struct Head {
 }
 
 pub(super) async fn get(check: &ClientCheck, mut wire: BoxedStream) -> Result<(), RequestFault> {
-    let (path, host) = (check.attribute("path").unwrap_or("/"), host(check));
+    let path = check.attribute("path").unwrap_or("/");
+    let host = host(check);
     let request = format!(
         "GET {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: rgmanager-clientcheck\r\nConnection: close\r\n\r\n"
     );

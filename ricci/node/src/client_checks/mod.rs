@@ -195,7 +195,8 @@ pub async fn passes_client_check(kind: CheckKind, server: SocketAddr, status: Op
         recovers_errors: false,
         attributes: status.iter().map(|status| ("status".to_owned(), status.to_string())).collect(),
     };
-    let (service, salted) = (&ServiceName::parse(""), &SaltedPassword::default());
+    let service = &ServiceName::parse("");
+    let salted = &SaltedPassword::default();
     let connect_limit = Duration::from_millis(TIMEOUT_MS);
     Box::pin(Request { service, check, password: None, salted, connect_limit }.send()).await.is_ok()
 }
@@ -250,7 +251,8 @@ pub fn read_answer(bytes: &[u8]) {
     let salted = SaltedPassword::default();
     for service in model::conf::load_view(&text).into_iter().flat_map(|conf| conf.services) {
         for check in service.checks.iter().filter(|check| check.kind != CheckKind::Https) {
-            let (service, connect_limit) = (&service.name, Duration::ZERO);
+            let service = &service.name;
+            let connect_limit = Duration::ZERO;
             let request = Request { service, check, password: Some("p"), salted: &salted, connect_limit };
             let wire = tokio::io::join(io::Cursor::new(bytes.to_vec()), tokio::io::sink());
             drop(request.talk(Box::new(wire)).now_or_never());

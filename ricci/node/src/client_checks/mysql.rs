@@ -106,7 +106,8 @@ fn read_greeting(packet: &[u8]) -> Option<Greeting<'_>> {
 }
 
 pub(super) async fn ask(request: Request<'_>, wire: BoxedStream) -> Result<(), RequestFault> {
-    let (user, database) = (request.check.attribute("user"), request.check.attribute("database"));
+    let user = request.check.attribute("user");
+    let database = request.check.attribute("database");
     let password = request.password.unwrap_or_default();
     let login = Login { user, password, database, encrypts: user.is_some(), check: Some(request.check) };
     match log_in(login, wire).await? {

@@ -28,7 +28,8 @@ pub(super) async fn ask(request: Request<'_>, mut wire: BoxedStream) -> Result<(
             _ => return Err(RequestFault::other_protocol(NAME)),
         }
     }
-    let (name, database) = (user.unwrap_or("clientcheck"), request.check.attribute("database").unwrap_or("postgres"));
+    let name = user.unwrap_or("clientcheck");
+    let database = request.check.attribute("database").unwrap_or("postgres");
     let parameters = format!("user\0{name}\0database\0{database}\0application_name\0clientcheck\0\0");
     send(&mut wire, &message(b"", &[&VERSION.to_be_bytes()[..], parameters.as_bytes()].concat())).await?;
     let first = format!("n=,r={}", uuid::Uuid::new_v4().simple());

@@ -144,8 +144,11 @@ async fn ask_all(ocf_root: &Path, secrets: &Secrets, questions: Vec<Question>) -
     let few = Arc::new(Semaphore::new(ASKED_AT_ONCE));
     let (give, mut answers) = mpsc::channel(count.max(1));
     for (number, question) in questions.into_iter().enumerate() {
-        let (schemas, few, give) = (Arc::clone(&schemas), Arc::clone(&few), give.clone());
-        let (ocf_root, secrets) = (ocf_root.to_owned(), secrets.clone());
+        let schemas = Arc::clone(&schemas);
+        let few = Arc::clone(&few);
+        let give = give.clone();
+        let ocf_root = ocf_root.to_owned();
+        let secrets = secrets.clone();
         // Not aborted at the total timeout: the task has its own deadline, and only that kills its agent.
         tokio::spawn(async move {
             let Ok(_place) = few.acquire().await else { return };

@@ -178,7 +178,8 @@ impl Corosync {
         let (events_out, events) = mpsc::channel(EVENTS);
         let (started, start) = std::sync::mpsc::channel();
         let thread = {
-            let (group, line) = (group.to_owned(), Arc::clone(&line));
+            let group = group.to_owned();
+            let line = Arc::clone(&line);
             let run = move || run(group, &line, &commands_in, &events_out, &started);
             std::thread::Builder::new()
                 .name("corosync".into())
@@ -276,7 +277,9 @@ impl<'a> Session<'a> {
     /// Sleeps until there is something to do; true if corosync closed its end.
     fn wait(&self) -> Result<bool, CallError> {
         let readable = PollFlags::IN;
-        let (cpg, quorum, wake) = (self.cpg.fd(), self.quorum.fd(), self.line.wake.as_fd());
+        let cpg = self.cpg.fd();
+        let quorum = self.quorum.fd();
+        let wake = self.line.wake.as_fd();
         let mut fds = [
             PollFd::from_borrowed_fd(cpg, readable),
             PollFd::from_borrowed_fd(quorum, readable),

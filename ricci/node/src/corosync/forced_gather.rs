@@ -70,8 +70,10 @@ pub async fn force(request: ForcedGather, deadline: Duration) -> Result<GatherOu
 }
 
 fn gather(conf: &Cmap, request: ForcedGather, forced: &AtomicBool) -> Result<GatherOutcome, CallError> {
-    let (statistics, votes) = (Cmap::open(Map::Stats)?, VoteQuorum::open()?);
-    let (own, failed) = (votes.info(NodeId(0))?, votes.info(request.node)?);
+    let statistics = Cmap::open(Map::Stats)?;
+    let votes = VoteQuorum::open()?;
+    let own = votes.info(NodeId(0))?;
+    let failed = votes.info(request.node)?;
     if !failed.is_member {
         return Ok(GatherOutcome::Changing);
     }

@@ -133,7 +133,8 @@ pub fn remedy(node: &str, corosync_conf: &Path) -> Sentence {
 /// The alarm for a timeout that differs from cluster.conf. Without watchdogs, only the token timeout in a generated file
 /// counts: a corosync that was taken over keeps its own file.
 pub fn other_times(node: &str, conf: &Conf, running: &RuntimeConf, at: Time) -> Option<Alarm> {
-    let (wanted, found) = (CorosyncTimes::configured(conf), running.times());
+    let wanted = CorosyncTimes::configured(conf);
+    let found = running.times();
     let all = [
         ("token", found.token_ms, wanted.token_ms),
         ("consensus", found.consensus_ms, wanted.consensus_ms),

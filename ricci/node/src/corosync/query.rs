@@ -106,7 +106,8 @@ pub struct Votes {
 /// The state of all links of our node.
 pub async fn link_status(deadline: Duration) -> Result<Vec<NodeLinks>, QueryError> {
     ask("the state of the links", deadline, || {
-        let (cfg, cmap) = (Cfg::open()?, Cmap::open(Map::Conf)?);
+        let cfg = Cfg::open()?;
+        let cmap = Cmap::open(Map::Conf)?;
         let local = cfg.local_node()?;
         nodes_listed(&cmap)?
             .into_iter()
@@ -143,7 +144,8 @@ pub async fn cluster_name(deadline: Duration) -> Result<Option<String>, QueryErr
 /// Votes present, expected and needed.
 pub async fn votes(deadline: Duration) -> Result<Votes, QueryError> {
     ask("the votes", deadline, || {
-        let (votequorum, cmap) = (VoteQuorum::open()?, Cmap::open(Map::Conf)?);
+        let votequorum = VoteQuorum::open()?;
+        let cmap = Cmap::open(Map::Conf)?;
         let own = votequorum.info(NodeId(0))?;
         let mut nodes = Vec::new();
         for (node, _) in nodes_listed(&cmap)? {

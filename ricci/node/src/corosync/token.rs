@@ -72,7 +72,9 @@ impl Formations {
 
 impl TokenWatch {
     pub fn open() -> Result<Self, CallError> {
-        let (statistics, conf, votes) = (Cmap::open(Map::Stats)?, Cmap::open(Map::Conf)?, VoteQuorum::open()?);
+        let statistics = Cmap::open(Map::Stats)?;
+        let conf = Cmap::open(Map::Conf)?;
+        let votes = VoteQuorum::open()?;
         votes.track()?;
         // A change can begin while a request is on its way. Other delays are the pauses that are to be measured.
         let changes = votes.changes()?;
@@ -105,7 +107,9 @@ impl TokenWatch {
         let tokens = number(&self.statistics, "stats.srp.orf_token_rx")?;
         let has_token = tokens != self.tokens;
         if has_token {
-            (self.tokens, self.since, away_ms) = (tokens, Instant::now(), 0);
+            self.tokens = tokens;
+            self.since = Instant::now();
+            away_ms = 0;
         }
         let formations = Formations::read(|key| number(&self.statistics, key))?;
         let begun = formations.begun;

@@ -41,7 +41,8 @@ impl Layout {
     fn find_below(root: &Path, directory: Option<&Path>) -> Option<Self> {
         let programs = ["usr/sbin/mariadbd", "usr/libexec/mariadbd"].map(|program| root.join(program));
         let server = programs.into_iter().find(|program| program.exists())?;
-        let (mut options, mut files) = (BTreeMap::new(), 0);
+        let mut options = BTreeMap::new();
+        let mut files = 0;
         for file in ["etc/my.cnf", "etc/mysql/my.cnf"] {
             read_options(&root.join(file), &mut options, &mut files);
         }
@@ -85,7 +86,8 @@ fn read_options(file: &Path, options: &mut BTreeMap<String, String>, files: &mut
     if *files > FILES_MAX {
         return;
     }
-    let (bytes, mut counts) = (std::fs::read(file).unwrap_or_default(), false);
+    let bytes = std::fs::read(file).unwrap_or_default();
+    let mut counts = false;
     for line in String::from_utf8_lossy(&bytes).lines().map(str::trim) {
         if let Some(folder) = line.strip_prefix("!includedir") {
             let mut included = entries(Path::new(folder.trim()));

@@ -45,7 +45,8 @@ pub fn beside(folder: &Path, suffix: &str) -> PathBuf {
 
 /// The first unused one of `FOLDER.REASON`, `FOLDER.REASON-2` and so on.
 pub fn unused_beside(folder: &Path, reason: &str) -> PathBuf {
-    let (mut path, mut number) = (beside(folder, reason), 1);
+    let mut path = beside(folder, reason);
+    let mut number = 1;
     while path.symlink_metadata().is_ok() {
         number += 1;
         path = beside(folder, &format!("{reason}-{number}"));

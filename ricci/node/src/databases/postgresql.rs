@@ -48,7 +48,9 @@ impl Layout {
             let version = data_version(directory);
             installed.retain(|layout| version.is_none_or(|version| version == layout.version));
             for layout in installed.iter_mut().filter(|layout| layout.data != directory) {
-                (layout.data, layout.config, layout.unit) = (directory.to_owned(), directory.to_owned(), None);
+                layout.data = directory.to_owned();
+                layout.config = directory.to_owned();
+                layout.unit = None;
             }
         } else {
             installed.retain(|layout| layout.config == layout.data || layout.config.ends_with("main"));

@@ -44,7 +44,8 @@ impl FenceAddresses {
     /// Replaces the device's name in an agent's arguments by its last known address, if the name does not resolve now.
     pub async fn replace_unresolved(&self, arguments: &mut [(String, String)]) {
         let Some(name) = name_in(arguments) else { return };
-        let (this, asked) = (self.clone(), name.clone());
+        let this = self.clone();
+        let asked = name.clone();
         let Some(address) = atomic_files::off_loop(move || this.fallback(asked)).await else { return };
         for (parameter, value) in arguments {
             if PARAMETERS.contains(&parameter.as_str()) && *value == name {

@@ -277,7 +277,8 @@ impl FenceAgents {
             return self.refused.note_success(&login);
         }
         let Some(failure) = run.login_failure().filter(|_| self.pauses_logins) else { return };
-        let (refused, run) = (Arc::clone(&self.refused), run.clone());
+        let refused = Arc::clone(&self.refused);
+        let run = run.clone();
         tokio::spawn(async move {
             let needs_port = failure == LoginFailure::RejectedOrSilent && !speaks_ipmi(&run.agent);
             let defaults = if needs_port { defaults(path, METADATA_DEADLINE).await } else { BTreeMap::new() };

@@ -65,7 +65,8 @@ pub async fn gather(root: &Path) -> Result<(), FileError> {
     off_loop(move || {
         let entries = fs::read_dir(&root).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         for name in entries.map_err(FileError::at("read", &root))?.iter().map(fs::DirEntry::file_name) {
-            let (from, to) = (root.join(&name), root.join(FILES).join(&name));
+            let from = root.join(&name);
+            let to = root.join(FILES).join(&name);
             if [FILES, STORE, "lost+found"].iter().all(|own| name != *own) && fs::symlink_metadata(&to).is_err() {
                 fs::rename(&from, to).map_err(FileError::at("rename", &from))?;
             }
@@ -100,7 +101,8 @@ pub async fn mount(mountpoint: &Path) -> Result<(), FileError> {
     if !off_loop(move || shows_root(&path) && has_parts(&path)).await {
         return Ok(());
     }
-    let (root, store) = (free_root(mountpoint).await?, store_of(mountpoint));
+    let root = free_root(mountpoint).await?;
+    let store = store_of(mountpoint);
     run("mount", &["--bind"], &[mountpoint, &root]).await?;
     // Newer agents refuse two mounts at one place. A query of the free space can keep this one busy for a moment.
     run("umount", &["--lazy"], &[mountpoint]).await?;
@@ -138,7 +140,8 @@ pub fn device_at(mountpoint: &Path) -> Option<PathBuf> {
 pub async fn move_to_store(mountpoint: &Path, device: &Path, from: &Path, to: &str) -> Result<(), FileError> {
     let root = free_root(mountpoint).await?;
     run("mount", &[], &[device, &root]).await?;
-    let (from, store) = (root.join(FILES).join(from), root.join(STORE));
+    let from = root.join(FILES).join(from);
+    let store = root.join(STORE);
     let moved = fs::rename(&from, store.join(to)).and_then(|()| fs::File::open(&store)?.sync_all());
     moved.map_err(FileError::at("rename", &from)).and(run("umount", &["--lazy"], &[&root]).await)
 }

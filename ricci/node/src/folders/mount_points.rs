@@ -47,7 +47,8 @@ pub fn forget(directory: &Path) -> Result<(), FileError> {
 
 /// Changes with every file, and does not depend on the clock.
 async fn fingerprint(directory: &Path) -> Result<i64, FileError> {
-    let (directory, mut sum) = (directory.to_owned(), 0_i64);
+    let directory = directory.to_owned();
+    let mut sum = 0_i64;
     off_loop(move || {
         atomic_files::walk(&directory, &mut |_, about| {
             sum = sum.wrapping_add(about.ctime().wrapping_mul(1_000_000_000)).wrapping_add(about.ctime_nsec());
@@ -107,7 +108,8 @@ pub async fn set_aside(directory: &Path) -> Result<Option<String>, FileError> {
     if is_mounted(directory) || directory.is_symlink() {
         return Ok(None);
     }
-    let (was_emptied, mut kept) = (record(directory) == Some(MountPointRecord::Emptied), None);
+    let was_emptied = record(directory) == Some(MountPointRecord::Emptied);
+    let mut kept = None;
     if has_files(directory) {
         let is_stray = was_emptied || has_changed(directory).await == Some(true);
         let target = beside(directory, if is_stray { "stray" } else { "original" });
@@ -122,7 +124,8 @@ pub async fn set_aside(directory: &Path) -> Result<Option<String>, FileError> {
 }
 
 async fn replace_with_empty(directory: &Path, target: &str) -> std::io::Result<()> {
-    let (about, source) = (fs::metadata(directory)?, directory.to_string_lossy());
+    let about = fs::metadata(directory)?;
+    let source = directory.to_string_lossy();
     // Unlike rename(2), mv also works on overlayfs.
     let arguments = ["-T", "--", &source, target];
     let ended = capture("mv", &arguments, RENAME_WAIT).await.map_err(std::io::Error::other)?;

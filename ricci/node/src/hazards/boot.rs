@@ -53,7 +53,8 @@ fn exclusive_directory(resource: &Resource) -> Option<String> {
 fn entry_for_boot<'a>(fstab: &'a str, path: &str) -> Option<&'a str> {
     fstab.lines().filter(|line| !line.trim_start().starts_with('#')).find_map(|line| {
         let mut fields = line.split_whitespace().skip(1);
-        let (field, options) = (fields.next()?, fields.nth(1).unwrap_or_default());
+        let field = fields.next()?;
+        let options = fields.nth(1).unwrap_or_default();
         let has = |option: &str| options.split(',').any(|it| it == option);
         let is_automatic = !has("noauto") || has("x-systemd.automount");
         (is_automatic && Path::new(&field.replace("\\040", " ")) == Path::new(path)).then_some(field)

@@ -54,7 +54,8 @@ impl Settings {
     /// `Err`: without those in files, which cannot be read in time.
     pub async fn search(mut self, limit: Duration) -> Result<Passwords, Passwords> {
         let begun = Instant::now();
-        let (end, mut bus) = (begun + limit / 2, Bus::default());
+        let end = begun + limit / 2;
+        let mut bus = Bus::default();
         for unit in if systemd::is_running() { std::mem::take(&mut self.units) } else { Vec::new() } {
             match tokio::time::timeout_at(end.into(), Box::pin(bus.launch(&unit))).await {
                 Ok(launch) => self.add(launch.unwrap_or_default()),

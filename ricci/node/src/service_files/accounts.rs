@@ -20,7 +20,8 @@ pub struct Accounts(BTreeMap<(&'static str, String), Option<(String, u32)>>);
 fn find_in(table: &[u8], key: &str) -> Option<(String, u32)> {
     String::from_utf8_lossy(table).lines().find_map(|line| {
         let mut fields = line.split(':');
-        let (name, number) = (fields.next()?, fields.nth(1)?);
+        let name = fields.next()?;
+        let number = fields.nth(1)?;
         (name == key || number == key).then_some((name.to_owned(), number.parse().ok()?))
     })
 }

@@ -58,7 +58,8 @@ impl FileChange {
     /// Deletions from the bottom, then the rest from the top. A folder that replaces a file, or the reverse, has a step
     /// in both.
     fn steps(&self, is_undo: bool) -> Vec<Step<'_>> {
-        let (mut deletions, mut writes) = (Vec::new(), Vec::new());
+        let mut deletions = Vec::new();
+        let mut writes = Vec::new();
         for (path, [before, after]) in &self.paths {
             let (mut from, to) =
                 if is_undo { (after.as_ref(), before.as_ref()) } else { (before.as_ref(), after.as_ref()) };
@@ -89,7 +90,8 @@ impl Store {
     }
 
     fn lock(&self) -> Result<File> {
-        let (folder, begun) = (File::open(&self.folder).map_err(|error| self.unwritable(error))?, Instant::now());
+        let folder = File::open(&self.folder).map_err(|error| self.unwritable(error))?;
+        let begun = Instant::now();
         while let Err(error) = folder.try_lock() {
             if begun.elapsed() > LOCK_WAIT {
                 return Err(self.unwritable(error));

@@ -97,7 +97,8 @@ impl FolderEntry<'_> {
             _ => return Ok(None),
         };
         let content = content.map_err(|error| cannot_read(self.path, error))?;
-        let (user, group) = (accounts.name(USERS, stat.st_uid)?, accounts.name(GROUPS, stat.st_gid)?);
+        let user = accounts.name(USERS, stat.st_uid)?;
+        let group = accounts.name(GROUPS, stat.st_gid)?;
         Ok(Some(FileEntry { content, mode: stat.st_mode & 0o7777, user, group }))
     }
 
@@ -117,7 +118,8 @@ impl FolderEntry<'_> {
             }
             Content::Link(target) => {
                 fs::symlinkat(target, self.folder, STAGED)?;
-                let (user, group) = (Some(Uid::from_raw(ids.0)), Some(Gid::from_raw(ids.1)));
+                let user = Some(Uid::from_raw(ids.0));
+                let group = Some(Gid::from_raw(ids.1));
                 Ok(fs::chownat(self.folder, STAGED, user, group, AtFlags::SYMLINK_NOFOLLOW)?)
             }
         }

@@ -90,7 +90,8 @@ impl Store {
     /// `content` finds a file that a crash has cut short.
     pub fn add(&self, contents: &[Vec<u8>]) -> Result<()> {
         self.create()?;
-        let (folder, is_few) = (self.folder.join(CONTENTS), contents.len() <= SYNCS_MAX);
+        let folder = self.folder.join(CONTENTS);
+        let is_few = contents.len() <= SYNCS_MAX;
         let write = || -> std::io::Result<()> {
             for bytes in contents {
                 let file = folder.join(Digest::of(bytes).0);

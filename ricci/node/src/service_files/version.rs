@@ -104,7 +104,8 @@ pub fn too_large() -> Sentence {
 
 /// The paths whose entries differ, in order.
 pub fn changed(one: &Tree, other: &Tree) -> Vec<String> {
-    let (mut found, mut others) = (Vec::new(), other.iter().peekable());
+    let mut found = Vec::new();
+    let mut others = other.iter().peekable();
     for (path, entry) in one {
         while let Some((earlier, _)) = others.next_if(|(next, _)| *next < path) {
             found.push(earlier.clone());

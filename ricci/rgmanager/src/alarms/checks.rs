@@ -33,9 +33,11 @@ pub(crate) fn other_manager(node: &str, Manager { name, unit, .. }: Manager, at:
 
 /// Runs until the driver ends.
 pub(super) async fn run(context: Context, local: NodeId, paths: Paths, conf: watch::Receiver<Option<Arc<Conf>>>) {
-    let (node, key) = (context.node.as_str(), paths.corosync_key());
+    let node = context.node.as_str();
+    let key = paths.corosync_key();
     let first_key = read(&key).await;
-    let (mut different_checks, mut of_corosync) = (0, Vec::new());
+    let mut different_checks = 0;
+    let mut of_corosync = Vec::new();
     loop {
         let now = context.clock.now();
         let active = conf.borrow().clone();

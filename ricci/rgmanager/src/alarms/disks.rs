@@ -72,7 +72,8 @@ fn describe(error: &io::Error) -> String {
 }
 
 fn alarm(context: &Context, paths: &Paths, path: &Path, error: &str) -> Alarm {
-    let (node, folder) = (&context.node, path.display().to_string());
+    let node = &context.node;
+    let folder = path.display().to_string();
     let (kind, cause) = if path == paths.corosync_state {
         let cause = sentence!(
             "{node} cannot write to {folder} ({error}), so its corosync will fail when a node joins or leaves",

@@ -91,7 +91,8 @@ impl Duplicates {
     /// The things of services that are settled on another node, unless a service here may use them too.
     fn forbidden<'a>(&self, status: &'a ClusterStatus) -> BTreeMap<ActiveObject, (&'a ServiceStatus, &'a NodeName)> {
         let local = status.nodes.iter().find(|node| node.local).map(|node| &node.name);
-        let (mut forbidden, mut allowed) = (BTreeMap::new(), BTreeSet::new());
+        let mut forbidden = BTreeMap::new();
+        let mut allowed = BTreeSet::new();
         for service in status.services.iter().filter(|_| status.phase == Phase::Member && status.quorum.quorate) {
             let things = self.configured.get(&service.name).into_iter().flatten();
             let is_settled = service.request.is_none() && service.unstopped_on.is_none();
@@ -111,7 +112,8 @@ impl Duplicates {
     pub(super) fn check(&mut self, node: &str, status: &ClusterStatus) -> Vec<Alarm> {
         let forbidden = self.forbidden(status);
         let own = if forbidden.is_empty() { Vec::new() } else { netlink::addresses().unwrap_or_default() };
-        let (mut alarms, mut units) = (Vec::new(), BTreeMap::new());
+        let mut alarms = Vec::new();
+        let mut units = BTreeMap::new();
         self.removed.retain(|_, alarm| status.at.since_ms(alarm.since) < REMOVED_SHOWN_MS);
         for (thing, place) in forbidden {
             match thing {
@@ -146,7 +148,8 @@ impl Duplicates {
             service: Some(service.name.clone()),
             ..Alarm::new(AlarmKind::DuplicateAddress, cause, remedy, at)
         };
-        let (address, name) = (found.address.to_string(), service.name.bare());
+        let address = found.address.to_string();
+        let name = service.name.bare();
         if self.sets_addresses && !service.frozen && !self.is_needed(found, own) && netlink::remove(found).is_ok() {
             address::disconnect::after_removal(found.address);
             let cause = sentence!(
@@ -202,7 +205,9 @@ impl Duplicates {
         let mut forbidden = self.forbidden_units.subscribe();
         async move {
             let mut query = tokio::time::interval(UNITS_EVERY);
-            let (mut known, mut paths, mut is_due_soon) = (BTreeMap::new(), BTreeSet::new(), false);
+            let mut known = BTreeMap::new();
+            let mut paths = BTreeSet::new();
+            let mut is_due_soon = false;
             loop {
                 let has_changed = tokio::select! {
                     Ok(()) = forbidden.changed() => true,

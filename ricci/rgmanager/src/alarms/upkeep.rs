@@ -31,12 +31,13 @@ fn expires_soon([from, until]: [OffsetDateTime; 2], now: OffsetDateTime) -> bool
 }
 
 async fn alarms_of(service: &Service, node: &NodeName, at: Time) -> Vec<Alarm> {
-    let (mut found, name) = (Vec::new(), service.name.bare());
+    let mut found = Vec::new();
+    let name = service.name.bare();
     for unit in units_of(service).iter().filter(|_| systemd::is_running()) {
         // The checks of the unit report a systemd that does not respond.
         for job in Box::pin(Server::read(&mut Bus::default(), unit)).await.iter().flat_map(Server::failed_jobs) {
-            let (cause, unit) =
-                (sentence!("The job {job} of {name} has failed on {node}", job, name, node), shell_word(job));
+            let cause = sentence!("The job {job} of {name} has failed on {node}", job, name, node);
+            let unit = shell_word(job);
             let remedy = sentence!(
                 "Find the cause with journalctl -u {unit}, then run on {node}: systemctl start {unit}",
                 unit,
@@ -70,12 +71,15 @@ pub(crate) async fn run(
     (mut confs, reports): (watch::Receiver<Option<Arc<Conf>>>, mpsc::Sender<AlarmReport>),
     feed: Feed,
 ) {
-    let (mut resting, mut has_alarms) = (BTreeMap::<ServiceName, Instant>::new(), false);
+    let mut resting = BTreeMap::<ServiceName, Instant>::new();
+    let mut has_alarms = false;
     loop {
         tokio::time::sleep(EVERY).await;
         let is_new = confs.has_changed().unwrap_or_default();
         resting.retain(|_, since| !is_new && since.elapsed() < OTHERS_EVERY);
-        let (conf, status, mut alarms) = (confs.borrow_and_update().clone(), feed.status(), Vec::new());
+        let conf = confs.borrow_and_update().clone();
+        let status = feed.status();
+        let mut alarms = Vec::new();
         let Some((conf, node)) = conf.zip(status.nodes.iter().find(|node| node.local)) else { continue };
         let own = status
             .services

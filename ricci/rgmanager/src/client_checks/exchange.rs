@@ -61,7 +61,8 @@ pub(super) async fn run(
     let mut exchange = Exchange { updates, own, news, stale, group: None };
     let mut joining: JoinSet<Option<Connection>> = JoinSet::new();
     joining.spawn(join(Duration::ZERO));
-    let (mut news_due, mut refresh_due) = (Instant::now(), Instant::now() + REFRESH);
+    let mut news_due = Instant::now();
+    let mut refresh_due = Instant::now() + REFRESH;
     loop {
         tokio::select! {
             note = notes.recv() => {

@@ -87,7 +87,8 @@ pub(super) struct ClientChecks {
 
 impl ClientChecks {
     pub(super) fn new(clock: Clock, secrets: Secrets) -> (Self, mpsc::Receiver<Update>) {
-        let ((note, notes), (update, updates)) = (mpsc::channel(QUEUE_MAX), mpsc::channel(QUEUE_MAX));
+        let (note, notes) = mpsc::channel(QUEUE_MAX);
+        let (update, updates) = mpsc::channel(QUEUE_MAX);
         let (count, counted) = watch::channel(0);
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
@@ -116,10 +117,8 @@ impl ClientChecks {
             let entry = |check: &ClientCheck| {
                 let duty = known.iter_mut().find(|it| it.check.name == check.name).and_then(|it| it.duty.take());
                 let recover_after_ms = check.recover_after_ms.saturating_add(conf.totem.work_ms());
-                let (key, check) = (
-                    (service.name.clone(), check.name.clone()),
-                    Arc::new(ClientCheck { recover_after_ms, ..check.clone() }),
-                );
+                let key = (service.name.clone(), check.name.clone());
+                let check = Arc::new(ClientCheck { recover_after_ms, ..check.clone() });
                 Entry { key, check, duty, logged: ClientCheckState::Idle, requested: None }
             };
             self.entries.insert(service.name.clone(), service.checks.iter().map(entry).collect());
@@ -249,7 +248,8 @@ impl ClientChecks {
                 let (mut check, mut must_recover) = verdict::judge(&entry.check, situation, &reports);
                 let silence_ms = || Some(at.since_ms(self.own.get(&entry.key)?.gap?.last_answer?));
                 if must_recover && role == Role::Owner && is_warming_up(conf, &service.name, silence_ms()) {
-                    (check.reaction, must_recover) = (Some(model::status::Reaction::NeverPassed), false);
+                    check.reaction = Some(model::status::Reaction::NeverPassed);
+                    must_recover = false;
                 }
                 let peer =
                     situation.report_of(if role == Role::Owner { Role::Observer } else { Role::Owner }, &reports);
@@ -261,7 +261,8 @@ impl ClientChecks {
                     peer_failing: peer.and_then(|(_, report)| report.failing_since),
                 };
                 if let Some(duties) = entry.assign(duty) {
-                    let (context, alert) = (Arc::clone(&self.context), self.alert.subscribe());
+                    let context = Arc::clone(&self.context);
+                    let alert = self.alert.subscribe();
                     self.tasks.spawn(prober::run(context, entry.key.clone(), duties, alert));
                 }
                 if role == Role::Owner {
@@ -296,7 +297,8 @@ impl Entry {
     }
 
     fn log(&mut self, check: &ClientCheckStatus) {
-        let (before, (service, name)) = (std::mem::replace(&mut self.logged, check.state), &self.key);
+        let before = std::mem::replace(&mut self.logged, check.state);
+        let (service, name) = &self.key;
         match (&check.cause, check.reaction) {
             _ if before == check.state => {}
             (Some(cause), Some(reaction)) => {

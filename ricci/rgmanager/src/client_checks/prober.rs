@@ -41,7 +41,8 @@ pub(super) struct Context {
 
 impl Context {
     pub(super) fn new(clock: Clock, secrets: Secrets, notes: mpsc::Sender<(Key, Option<CheckReport>)>) -> Self {
-        let (open, programs) = (Semaphore::new(OPEN_MAX), Semaphore::new(PROGRAMS_MAX));
+        let open = Semaphore::new(OPEN_MAX);
+        let programs = Semaphore::new(PROGRAMS_MAX);
         Self { clock, secrets, notes, open, programs, next_extra: Mutex::new(Instant::now()) }
     }
 
@@ -75,7 +76,8 @@ pub(super) async fn run(
     alert: watch::Receiver<Time>,
 ) {
     let tracker = Tracker::new(duties.borrow_and_update().clone(), context.clock.now());
-    let (salted, usual) = (SaltedPassword::default(), Duration::ZERO);
+    let salted = SaltedPassword::default();
+    let usual = Duration::ZERO;
     let mut prober = Prober { context, key, tracker, secret: None, salted, usual };
     prober.serve(duties, alert).await;
     drop(prober.context.notes.send((prober.key.clone(), None)).await);
@@ -89,7 +91,8 @@ impl Prober {
     ) -> Option<()> {
         let clock = self.context.clock;
         // The start of the last request, and whether the next one is due regardless of it.
-        let (mut last, mut is_due) = (Instant::now(), true);
+        let mut last = Instant::now();
+        let mut is_due = true;
         loop {
             self.context.notes.send((self.key.clone(), Some(self.tracker.report.clone()))).await.ok()?;
             let is_alert = *alert.borrow_and_update() > clock.now();
@@ -113,8 +116,10 @@ impl Prober {
                 }
                 Ok(()) = alert.changed(), if !is_idle && self.tracker.duty.role != Role::Owner => continue,
             }
-            (last, is_due) = (Instant::now(), false);
-            let (duty, mut later) = (self.tracker.duty.clone(), duties.clone());
+            last = Instant::now();
+            is_due = false;
+            let duty = self.tracker.duty.clone();
+            let mut later = duties.clone();
             let is_outdated = async { later.wait_for(|next| next.is_other_work(&duty)).await.is_ok() };
             let sample = tokio::select! {
                 sample = self.probe(pause_ms <= QUICK_MS) => Some(sample),
@@ -128,20 +133,25 @@ impl Prober {
 
     async fn probe(&mut self, is_quick: bool) -> Sample {
         let password = self.password().await;
-        let (context, CheckAssignment { check, role, phase, .. }) = (&self.context, &self.tracker.duty);
+        let context = &self.context;
+        let CheckAssignment { check, role, phase, .. } = &self.tracker.duty;
         let places = if check.kind == CheckKind::Program { &context.programs } else { &context.open };
         let _place = places.acquire().await;
         let timeout = Duration::from_millis(check.timeout_ms);
         // Slightly shorter than the timeout, so that the fault says which step took too long.
         let connect_limit =
             if is_quick { QUICK_CONNECT.max(self.usual * 2).min(timeout / 2) } else { timeout * 9 / 10 };
-        let (begun, start) = (context.clock.now(), Instant::now());
+        let begun = context.clock.now();
+        let start = Instant::now();
         let (result, took) = match password {
             Err(fault) => (Err(fault), Duration::ZERO),
             Ok(password) => {
-                let (service, password, salted) = (&self.key.0, password.as_deref(), &self.salted);
+                let service = &self.key.0;
+                let password = password.as_deref();
+                let salted = &self.salted;
                 let request = Request { service, check, password, salted, connect_limit };
-                let (result, took) = (request.send().await, start.elapsed());
+                let result = request.send().await;
+                let took = start.elapsed();
                 let is_refused = result.as_ref().is_err_and(|fault| fault.kind == FaultKind::Refused);
                 let looks = is_refused && *role == Role::Owner && *phase != Phase::Changing;
                 let loopback = if looks { request.try_loopback().await } else { None };
@@ -159,7 +169,8 @@ impl Prober {
         let given = self.tracker.duty.check.attribute("password");
         let Some(name) = given.and_then(referred).map(str::to_owned) else { return Ok(given.map(str::to_owned)) };
         if self.secret.as_ref().is_none_or(|(known, _)| *known != name) {
-            let (secrets, wanted) = (self.context.secrets.clone(), name.clone());
+            let secrets = self.context.secrets.clone();
+            let wanted = name.clone();
             let value = off_loop(move || secrets.read(&wanted)).await;
             let missing = |_| RequestFault::unsent(sentence!("the secret {name} is missing on this node", name));
             let value = value.map_err(missing)?;

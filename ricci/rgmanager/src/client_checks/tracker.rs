@@ -128,7 +128,8 @@ impl Tracker {
         };
         let CheckReport { gap, is_gap_remote, .. } = self.report;
         self.report = CheckReport { role: self.duty.role, owner, gap, is_gap_remote, ..CheckReport::default() };
-        (self.changed, self.counted_since) = (now, None);
+        self.changed = now;
+        self.counted_since = None;
     }
 
     /// Takes a new assignment. Returns whether a request is due at once.
@@ -139,7 +140,8 @@ impl Tracker {
             self.restart(now);
         }
         if self.duty.is_suspended {
-            (self.counted_since, self.report.is_overdue) = (None, false);
+            self.counted_since = None;
+            self.report.is_overdue = false;
         }
         if self.duty.role == Role::Former && !self.is_in_gap() {
             self.last_answer = None;
@@ -162,17 +164,25 @@ impl Tracker {
             self.restart(self.changed);
             // This node cannot measure the end of a gap, or the begin of the next.
             self.report.gap.take_if(|gap| gap.first_answer.is_none());
-            (self.report.at, self.report.fault, self.last_answer) = (Some(ended), result.err(), None);
+            self.report.at = Some(ended);
+            self.report.fault = result.err();
+            self.last_answer = None;
             return;
         }
-        let (was_in_gap, duty, report) = (self.is_in_gap(), &self.duty, &mut self.report);
+        let was_in_gap = self.is_in_gap();
+        let duty = &self.duty;
+        let report = &mut self.report;
         report.at = Some(ended);
         report.response_us = Some(response_us);
         let Err(fault) = result else {
             // After a failure here, the other node has probably not noticed yet that the server is back.
             report.passed_despite = duty.peer_failing.filter(|_| !report.is_confirmed);
-            (report.fault, report.failing_since, self.counted_since) = (None, None, None);
-            (report.has_passed, report.is_confirmed, report.is_overdue) = (true, false, false);
+            report.fault = None;
+            report.failing_since = None;
+            self.counted_since = None;
+            report.has_passed = true;
+            report.is_confirmed = false;
+            report.is_overdue = false;
             if let Some(gap) = &mut report.gap {
                 gap.first_answer.get_or_insert(ended);
             }
@@ -199,7 +209,8 @@ impl Tracker {
 
     /// The pause before the next request. `is_alert`: a node may have failed.
     pub(super) fn pause_ms(&self, now: Time, is_alert: bool) -> u64 {
-        let (check, report) = (&self.duty.check, &self.report);
+        let check = &self.duty.check;
+        let report = &self.report;
         let since = report.failing_since.unwrap_or(self.changed);
         let hurried = if now.since_ms(since) < QUICK_FOR_MS { QUICK_MS } else { BRISK_MS };
         let is_changing = self.duty.phase == Phase::Changing;

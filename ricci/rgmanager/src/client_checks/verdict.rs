@@ -56,7 +56,8 @@ pub(super) fn judge(
     situation: Situation<'_>,
     reports: &[NodeReport<'_>],
 ) -> (ClientCheckStatus, bool) {
-    let (own, other) = (situation.report_of(Role::Owner, reports), situation.report_of(Role::Observer, reports));
+    let own = situation.report_of(Role::Owner, reports);
+    let other = situation.report_of(Role::Observer, reports);
     let has_passed = |found: Option<NodeReport<'_>>| found.is_some_and(|(_, report)| report.has_passed);
     // Clients are served even if the owner cannot reach its own address.
     let own_failure = failure(own).filter(|(failing, _)| !passes_despite(other, *failing));

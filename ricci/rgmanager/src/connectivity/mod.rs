@@ -58,7 +58,9 @@ impl Targets {
         }
         self.stop();
         self.asked = wanted.clone();
-        let (clock, wanted, reports) = (self.clock, wanted.clone(), self.reports.clone());
+        let clock = self.clock;
+        let wanted = wanted.clone();
+        let reports = self.reports.clone();
         self.task = Some(tokio::spawn(watch(clock, wanted, reports)));
     }
 

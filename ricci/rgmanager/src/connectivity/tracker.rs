@@ -34,16 +34,19 @@ impl Tracker {
     pub(super) fn take(&mut self, now: Instant, time: Time, answer: Option<Duration>, patience: Duration) -> bool {
         let verdict = if answer.is_some() {
             self.answered_at = now;
-            (self.answers, self.misses) = (self.answers + 1, 0);
+            self.answers += 1;
+            self.misses = 0;
             (self.reached != Some(false) || self.answers >= ANSWERS_BACK).then_some(true)
         } else {
-            (self.answers, self.misses) = (0, self.misses.saturating_add(1));
+            self.answers = 0;
+            self.misses = self.misses.saturating_add(1);
             (now.duration_since(self.answered_at) >= patience).then_some(false)
         };
         self.response = answer;
         let changed = verdict.is_some() && verdict != self.reached;
         if changed {
-            (self.reached, self.since) = (verdict, time);
+            self.reached = verdict;
+            self.since = time;
         }
         changed
     }
@@ -54,7 +57,8 @@ impl Tracker {
 
     pub(super) fn status(&self, target: &Target) -> Option<TargetStatus> {
         let response = self.response.map(|time| u32::try_from(time.as_micros()).unwrap_or(u32::MAX));
-        let (name, weight) = (target.name.clone(), target.weight);
+        let name = target.name.clone();
+        let weight = target.weight;
         Some(TargetStatus { name, reached: self.reached?, since: self.since, response_us: response, weight })
     }
 

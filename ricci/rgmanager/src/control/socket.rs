@@ -306,7 +306,8 @@ impl ControlState {
     }
 
     async fn answer(&self, client: &mut Client, ask: SocketRequest) -> Result<Reply, DisconnectReason> {
-        let (soon, late) = (Some(ANSWER_DEADLINE), None);
+        let soon = Some(ANSWER_DEADLINE);
+        let late = None;
         match ask {
             SocketRequest::Status | SocketRequest::Watch { .. } => unreachable!("answered by the feed"),
             SocketRequest::Request { request } => {

@@ -47,7 +47,8 @@ pub(crate) async fn admit(
     if was_joined || (runs_services && running.name() == conf.name) {
         return Ok(enter(options, conf, local).await);
     }
-    let (node, now) = (hostname(), Clock::start().now());
+    let node = hostname();
+    let now = Clock::start().now();
     if let Some(manager) = off_loop(other_managers::running).await {
         return Err(refused(alarms::other_manager(&node, manager, now)));
     }
@@ -92,7 +93,8 @@ async fn enter(options: &Options, conf: &Conf, local: NodeId) -> NodeId {
         tracing::debug!("cannot set {JOINED}: {}", model::chain(&error));
     }
     if let Ok(links) = query::link_status(DEADLINE).await {
-        let (conf, folder) = (conf.clone(), options.paths.corosync_dir().to_owned());
+        let conf = conf.clone();
+        let folder = options.paths.corosync_dir().to_owned();
         off_loop(move || conf::adopt_addresses(&conf, &links, &folder)).await;
     }
     local
@@ -118,7 +120,8 @@ async fn replace_packaged(options: &Options, (conf, text): (&Conf, &str), now: T
         return Err(refused(identity::missing_key(&hostname(), &key, now)));
     }
     tracing::info!("corosync runs with its packaged configuration; restarting it for the cluster {}", conf.name);
-    let (conf, path) = (conf.clone(), options.paths.corosync_conf.clone());
+    let conf = conf.clone();
+    let path = options.paths.corosync_conf.clone();
     let folder: PathBuf = options.paths.corosync_dir().to_owned();
     let write = move || {
         if identity::is_handwritten(&path) {

@@ -43,11 +43,13 @@ impl Drop for DiskWatch {
 }
 
 async fn watch(folder: PathBuf, reporter: Reporter) {
-    let (mut looks, mut failures) = (0_u32, 0_u32);
+    let mut looks = 0_u32;
+    let mut failures = 0_u32;
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         looks = looks.wrapping_add(1);
-        let (path, writes) = (folder.clone(), failures > 0 || looks.is_multiple_of(WRITE_EVERY));
+        let path = folder.clone();
+        let writes = failures > 0 || looks.is_multiple_of(WRITE_EVERY);
         let mut looking = tokio::task::spawn_blocking(move || look(&path, writes));
         let looked = match tokio::time::timeout(ANSWER_WAIT, &mut looking).await {
             Ok(looked) => looked,
@@ -70,10 +72,12 @@ pub(super) fn low_bytes(total: u64) -> u64 {
 /// Why writes fail, and the free bytes of a disk that is nearly full. A link in the folder can lead to another disk.
 fn look(folder: &Path, writes: bool) -> (Option<String>, Option<u64>) {
     let linked = entries(folder).into_iter().filter(|path| path.is_symlink() && path.is_dir());
-    let (mut error, mut low) = (None, None::<u64>);
+    let mut error = None;
+    let mut low = None::<u64>;
     for path in folder.ancestors().find(|path| path.exists()).map(Path::to_owned).into_iter().chain(linked) {
         let Ok(about) = rustix::fs::statvfs(&path) else { continue };
-        let (total, free) = (about.f_blocks * about.f_frsize, about.f_bavail * about.f_frsize);
+        let total = about.f_blocks * about.f_frsize;
+        let free = about.f_bavail * about.f_frsize;
         let why = if about.f_flag.contains(StatVfsMountFlags::RDONLY) {
             Some("is read-only".to_owned())
         } else if (total > 0 && free < FULL_BYTES) || (about.f_files > 0 && about.f_favail == 0) {

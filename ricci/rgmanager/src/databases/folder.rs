@@ -118,7 +118,8 @@ impl Folder {
         if !self.is_standby() {
             return Ok(false);
         }
-        let (from, to) = (self.path.join(STANDBY), self.path.join(STRAY));
+        let from = self.path.join(STANDBY);
+        let to = self.path.join(STRAY);
         off_loop(move || rename(&from, &to)).await.map(|()| true)
     }
 

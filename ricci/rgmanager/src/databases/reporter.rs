@@ -70,7 +70,9 @@ impl Reporter {
     /// Later observations belong to this job.
     pub(super) fn begin(&self, job: JobId) {
         let mut inner = self.lock();
-        (inner.job, inner.last, inner.is_unread) = (Some(job), None, false);
+        inner.job = Some(job);
+        inner.last = None;
+        inner.is_unread = false;
     }
 
     /// The last reported condition, if it is that of a running repair.
@@ -87,7 +89,8 @@ impl Reporter {
     /// Reports at once, because the worker may be waiting for a server that hangs.
     pub(super) fn note_disk(&self, error: Option<String>, low_space_bytes: Option<u64>) {
         let mut inner = self.lock();
-        (inner.disk_error, inner.figures.low_space_bytes) = (error, low_space_bytes);
+        inner.disk_error = error;
+        inner.figures.low_space_bytes = low_space_bytes;
         drop(inner);
         self.send_figures();
     }
@@ -128,7 +131,8 @@ impl Reporter {
             *last != observation && (is_urgent || at.elapsed() >= NUMBERS_EVERY || gist(last) != gist(&observation))
         });
         if is_due {
-            (inner.last, inner.is_unread) = (Some((Instant::now(), observation)), true);
+            inner.last = Some((Instant::now(), observation));
+            inner.is_unread = true;
             self.wake.notify_one();
         }
     }

@@ -76,8 +76,8 @@ impl Store {
     }
 
     pub(super) fn remember(&mut self, job: &Job) {
-        let (name, known) =
-            (&job.database.name, StoredDatabase { database: job.database.clone(), node: job.node.clone() });
+        let name = &job.database.name;
+        let known = StoredDatabase { database: job.database.clone(), node: job.node.clone() };
         if self.known.get(name) != Some(&known) {
             self.change(name.clone(), DEFINITION, Some(encode(&known)), 0);
             self.known.insert(name.clone(), known);

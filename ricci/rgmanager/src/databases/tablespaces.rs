@@ -26,8 +26,8 @@ fn of(folder: &Path) -> Vec<PathBuf> {
 
 /// The tablespaces of a data folder and of those that are kept beside it, except one.
 pub(super) fn in_use(data: &Path, except: &Path) -> BTreeSet<PathBuf> {
-    let (name, folders) =
-        (data.file_name().unwrap_or_default().to_string_lossy(), entries(data.parent().unwrap_or(data)));
+    let name = data.file_name().unwrap_or_default().to_string_lossy();
+    let folders = entries(data.parent().unwrap_or(data));
     folders.iter().filter(|folder| is_named(folder, &name) && *folder != except).flat_map(|folder| of(folder)).collect()
 }
 
@@ -51,7 +51,8 @@ pub(super) fn free_place(theirs: &Path) -> PathBuf {
 /// Deletes the tablespaces that only `doomed` uses. A server of another version may share their locations.
 pub(super) async fn remove(data: &Path, doomed: &Path) -> DriverResult<()> {
     let Some(version) = data_version(doomed) else { return Ok(()) };
-    let (used, start) = (in_use(data, doomed), format!("PG_{version}_"));
+    let used = in_use(data, doomed);
+    let start = format!("PG_{version}_");
     for path in of(doomed).into_iter().filter(|path| !used.contains(path)) {
         let own: Vec<PathBuf> = match is_named(&path, SUBFOLDER) {
             true => vec![path],

@@ -224,8 +224,8 @@ impl Account {
 
     /// Like `run`, for an output of any length.
     pub(super) async fn run_unabridged(self, command: &[&str], wait: Duration) -> DriverResult<String> {
-        let (program, (child, mut group)) =
-            (command.first().copied().unwrap_or_default(), self.spawn(&[], command, Stdio::piped())?);
+        let program = command.first().copied().unwrap_or_default();
+        let (child, mut group) = self.spawn(&[], command, Stdio::piped())?;
         let slow = |_| format!("{program} did not finish within {} s", wait.as_secs());
         let ended = tokio::time::timeout(wait, child.wait_with_output()).await.map_err(slow)?.map_err(text)?;
         group.disarm();
@@ -303,7 +303,8 @@ impl Account {
 
     /// Reads a file of this account. A link must not make root read a file that the account cannot.
     pub(super) fn read(self, path: &Path) -> Option<String> {
-        let (mut file, mut bytes) = (std::fs::File::open(path).ok()?, Vec::new());
+        let mut file = std::fs::File::open(path).ok()?;
+        let mut bytes = Vec::new();
         file.metadata()
             .ok()
             .filter(|about| about.is_file() && (about.uid() == self.uid || about.mode() & 0o004 != 0))?;

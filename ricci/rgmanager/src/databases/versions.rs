@@ -16,7 +16,8 @@ impl Context {
 
     /// Fails if this copy must neither follow nor copy a source with this version.
     pub(super) fn refuse_newer(&self, source: &NodeName, theirs: Option<ServerVersion>) -> DriverResult<()> {
-        let (title, mut own) = (self.job.database.kind.title(), None);
+        let title = self.job.database.kind.title();
+        let mut own = None;
         self.reporter.note(|figures| own.clone_from(&figures.server_version));
         match own.zip(theirs).filter(|(own, theirs)| own < theirs) {
             Some((own, theirs)) => {

@@ -231,10 +231,12 @@ impl<S: Server> CopyWorker<S> {
         let is_stray = folder.is_stray() || seen.has_local_writes;
         let kept = folder.kept_stray().map(|path| path.display().to_string());
         ctx.reporter.note(|figures| (figures.is_stray, figures.stray_folder) = (is_stray, kept));
-        let (restart, runs) = (restarts::fulfilled(&ctx.job.database), seen.state != State::Down);
+        let restart = restarts::fulfilled(&ctx.job.database);
+        let runs = seen.state != State::Down;
         let needs_restart = seen.needs_restart || (runs && restart < ctx.job.database.restart());
         ctx.reporter.note(|figures| {
-            (figures.restart, figures.awaits_restart) = (restart, needs_restart);
+            figures.restart = restart;
+            figures.awaits_restart = needs_restart;
             figures.replaced_program.take_if(|_| !runs);
             figures.write_refusal = seen.write_refusal.clone().filter(|_| matches!(seen.state, State::Primary { .. }));
         });
@@ -251,7 +253,8 @@ impl<S: Server> CopyWorker<S> {
     /// `stopped`: the end of the log after a clean stop.
     async fn watch(&mut self, ctx: &Context, stopped: Option<Position>) -> DriverResult<()> {
         loop {
-            let (folder, seen) = (self.folder(&ctx.job)?, self.look(ctx).await?);
+            let folder = self.folder(&ctx.job)?;
+            let seen = self.look(ctx).await?;
             let condition = match (seen.state.clone(), folder.holds) {
                 (State::Promoting, _) => Condition::Primary { is_settled: false, standbys: Default::default() },
                 (State::Primary { offset, standbys }, _) => Condition::Primary {
@@ -514,7 +517,9 @@ impl<S: Server> CopyWorker<S> {
     async fn follow(&mut self, ctx: &Context, source: &NodeName, receives: bool) -> DriverResult<FollowAbility> {
         let begun = Instant::now();
         let mut fitted = receives.then_some(begun);
-        let (mut logged, mut goal, mut streamed) = (String::new(), None, begun);
+        let mut logged = String::new();
+        let mut goal = None;
+        let mut streamed = begun;
         loop {
             if fitted.is_none_or(|at| at.elapsed() >= STREAM_WAIT) {
                 // A driver would make a server that was promoted during the pause a standby again, without a trace.
@@ -522,7 +527,10 @@ impl<S: Server> CopyWorker<S> {
                     return Err(left(ctx, &state));
                 }
                 match self.server.follow(ctx, source).await? {
-                    FollowAbility::Follows { behind } => (fitted, goal) = (Some(Instant::now()), behind),
+                    FollowAbility::Follows { behind } => {
+                        fitted = Some(Instant::now());
+                        goal = behind;
+                    }
                     FollowAbility::Later(why) if why == logged || begun.elapsed() < QUICK_FOR => {}
                     FollowAbility::Later(why) => {
                         tracing::warn!("database {} cannot follow {source} yet: {why}", ctx.job.database.name);
@@ -535,7 +543,8 @@ impl<S: Server> CopyWorker<S> {
             let (position, receives_from, obstacle) = self.observe_standby(ctx, goal.is_some()).await?;
             goal = goal.filter(|goal| position < *goal);
             if receives_from.as_ref() == Some(source) {
-                (fitted, streamed) = (Some(Instant::now()), Instant::now());
+                fitted = Some(Instant::now());
+                streamed = Instant::now();
                 logged.clear();
                 ctx.reporter.note(|figures| figures.obstacle = obstacle);
             } else if streamed.elapsed() >= STREAM_USUALLY {
@@ -605,7 +614,9 @@ impl<S: Server> CopyWorker<S> {
 
     async fn lead(&mut self, ctx: &Context, acknowledgers: &BTreeSet<NodeName>, waits: bool) -> DriverResult<()> {
         let begun = Instant::now();
-        let (mut needed, mut is_settled, mut tended) = (None, false, None::<Instant>);
+        let mut needed = None;
+        let mut is_settled = false;
+        let mut tended = None::<Instant>;
         // Only standbys report this time, and an old one would mislead an operator who accepts a loss.
         ctx.reporter.note(|figures| figures.last_commit = None);
         loop {
@@ -675,7 +686,8 @@ impl<S: Server> CopyWorker<S> {
     /// Updates the size and the state of the program in the background.
     fn measure(&mut self, ctx: &Context) {
         if self.program_check.as_ref().is_none_or(tokio::task::JoinHandle::is_finished) {
-            let (unit, reporter) = (unit::name(&ctx.job.database), ctx.reporter.clone());
+            let unit = unit::name(&ctx.job.database);
+            let reporter = ctx.reporter.clone();
             self.program_check = Some(tokio::spawn(async move {
                 let program = restarts::replaced_program(&unit).await;
                 reporter.note(|figures| figures.replaced_program = program);

@@ -215,7 +215,8 @@ impl Detector {
         if ring_seq(&view) != ring_seq(&self.view) {
             self.stage = Stage::Watching;
             self.watched.clear();
-            (self.heard, self.switched_off) = (BTreeMap::new(), None);
+            self.heard = BTreeMap::new();
+            self.switched_off = None;
         }
         self.view = view;
         let Some(view) = &self.view else { return };
@@ -276,7 +277,8 @@ impl Detector {
         self.heard.insert(node, now);
         self.switched_off.take_if(|off| *off == node);
         if let Some(watched) = self.watched.get_mut(&node) {
-            (watched.heard, watched.queries) = (Some(now), 0);
+            watched.heard = Some(now);
+            watched.queries = 0;
         }
         if let Stage::Announced { failure, .. } = &self.stage
             && (failure.node, failure.evidence) == (node, Evidence::PowerOff)

@@ -76,7 +76,8 @@ impl Heartbeats {
     pub(crate) fn start(clock: Clock, on_output: impl Fn(Output) + Send + 'static) -> io::Result<Self> {
         let wake = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
         let (commands, received) = sync_channel(COMMANDS_MAX);
-        let (detector, sockets) = (Detector::default(), BTreeMap::new());
+        let detector = Detector::default();
+        let sockets = BTreeMap::new();
         let mut thread = Thread { clock, wake: Arc::clone(&wake), detector, network: None, sockets };
         std::thread::Builder::new().name("heartbeats".into()).spawn(move || thread.run(&received, &on_output))?;
         Ok(Self { commands, wake })

@@ -83,7 +83,8 @@ pub(super) fn read(body: &[u8]) -> Option<Packet> {
     let (round, rest) = rest.split_first_chunk::<8>()?;
     let (node, rest) = rest.split_first_chunk::<4>()?;
     let after_ms = u32::from_be_bytes(*rest.first_chunk::<4>()?);
-    let (round, node) = (u64::from_be_bytes(*round), NodeId(u32::from_be_bytes(*node)));
+    let round = u64::from_be_bytes(*round);
+    let node = NodeId(u32::from_be_bytes(*node));
     let message = match (version, kind) {
         (VERSION, 0) => Message::Alive,
         (VERSION, 1) => Message::Died,

@@ -57,8 +57,10 @@ impl Attempt {
             && presence.still_runs_after(grace).await
         {
             last.output = format!("{}\nERROR: the agent reported success, but {name} is still running", last.output);
-            (last.code, succeeded) = (Some(1), false);
-            let (target, boot) = (self.method.target(), self.boot.clone());
+            last.code = Some(1);
+            succeeded = false;
+            let target = self.method.target();
+            let boot = self.boot.clone();
             disproof = Some(MethodFinding { node: *node, target, boot, cause: Some(DoubtCause::NoReboot) });
         }
         AttemptOutcome { succeeded, devices, disproof }

@@ -140,7 +140,8 @@ impl Recorder {
         self.pauses.add_minute(day);
         self.pauses.add_delays(day, std::mem::take(&mut self.delays));
         if self.has_news || self.minutes >= WRITE_MINUTES {
-            (self.minutes, self.has_news) = (0, false);
+            self.minutes = 0;
+            self.has_news = false;
             let written = serde_json::to_vec(&self.pauses).map(|text| write_atomic(&self.path, &text, FILE_MODE));
             if let Ok(Err(error)) = written {
                 tracing::debug!("cannot save pauses: {}", model::chain(&error));

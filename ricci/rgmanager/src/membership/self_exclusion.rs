@@ -60,7 +60,8 @@ impl Withdrawal {
     ) -> Option<Self> {
         let outside = nodes.iter().filter(|node| !ring.contains(&node.node));
         let (reached, missing): (Vec<_>, Vec<_>) = outside.partition(|node| node.reachable);
-        let (others, absent) = (names(reached), names(missing.iter().copied()));
+        let others = names(reached);
+        let absent = names(missing.iter().copied());
         let (cause, advice) = match missing.is_empty() {
             true => (
                 sentence!("{host} has left the cluster for a while, because it cannot join {others}", host, others),
@@ -113,7 +114,8 @@ impl Withdrawal {
 /// Waits until a node answers that did not, cluster.conf is replaced, or somebody starts corosync.
 async fn cause_ends(options: &Options, missing: Vec<IpAddr>) {
     let conf = || std::fs::read(&options.paths.cluster_conf).ok();
-    let (first_conf, answered) = (conf(), count_answers(&missing).await);
+    let first_conf = conf();
+    let answered = count_answers(&missing).await;
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         if conf() != first_conf

@@ -60,7 +60,8 @@ impl WatchedApplication {
         let file_systems = start_order::start_order(service).into_iter().filter(|it| it.kind == "fs");
         let mut mountpoints = file_systems.filter_map(|it| it.attributes.get("mountpoint"));
         let mountpoint = mountpoints.find(|it| Path::new(&application.directory).starts_with(it)).cloned();
-        let (service, allowed) = (service.name.clone(), AllowedAdditions::of(service));
+        let allowed = AllowedAdditions::of(service);
+        let service = service.name.clone();
         Self { service, allowed, application, complete_at: None, lacks_image: false, mountpoint, holders: Vec::new() }
     }
 
@@ -159,7 +160,8 @@ impl Docker {
                 for tag in one.application.tags() {
                     is_complete &= docker::image(&tag).await?.is_some();
                 }
-                (one.lacks_image, one.complete_at) = (!is_complete, is_complete.then_some(now));
+                one.lacks_image = !is_complete;
+                one.complete_at = is_complete.then_some(now);
             }
         }
         Ok(())

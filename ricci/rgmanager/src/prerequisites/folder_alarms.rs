@@ -30,15 +30,19 @@ type Fault = (Sentence, Sentence, Option<ServiceName>);
 
 /// Runs until the driver ends.
 pub(super) async fn watch(mut observer: Observer) -> Option<()> {
-    let (mut sent, mut module, mut module_due) = (Vec::<Alarm>::new(), None, Instant::now());
+    let mut sent = Vec::<Alarm>::new();
+    let mut module = None;
+    let mut module_due = Instant::now();
     loop {
-        let (conf, status) = (observer.conf.borrow_and_update().clone(), observer.feed.status());
+        let conf = observer.conf.borrow_and_update().clone();
+        let status = observer.feed.status();
         if let Some((conf, own)) = conf.zip(local(&status)) {
             let mut needed = conf.services.iter().flat_map(|service| &service.prerequisites);
             if !needed.any(|need| matches!(need, Prerequisite::Folder { .. })) {
                 module = None;
             } else if module_due <= Instant::now() {
-                (module, module_due) = (of_module(&own.name).await, Instant::now() + MODULE_EVERY);
+                module = of_module(&own.name).await;
+                module_due = Instant::now() + MODULE_EVERY;
             }
             let alarm = |(cause, remedy, service): Fault| {
                 let since =
@@ -76,7 +80,8 @@ async fn of_folders(conf: &Conf, status: &ClusterStatus, node: &NodeName) -> Vec
                         mounts::empty(&store).await;
                     }
                 }
-                let (directory, node) = (Path::new(mountpoint).to_owned(), node.clone());
+                let directory = Path::new(mountpoint).to_owned();
+                let node = node.clone();
                 let found =
                     off_loop(move || [of_room(&name, &directory, &node), of_strays(&name, &directory, &node)]).await;
                 faults.extend(

@@ -62,7 +62,8 @@ impl Observer {
     }
 
     async fn observe_containers(mut self) -> Option<()> {
-        let (mut docker, mut sent) = (containers::Docker::default(), Vec::new());
+        let mut docker = containers::Docker::default();
+        let mut sent = Vec::new();
         loop {
             let conf = self.conf.borrow_and_update().clone();
             let values = docker.observe(conf.as_deref(), &self.feed, self.clock.now()).await;
@@ -80,17 +81,16 @@ impl Observer {
     /// Makes the node's attributes with this prefix equal to `values`, and waits for the next round. `is_idle`: only a
     /// new configuration can bring work. `None`: the driver has ended.
     async fn report(&mut self, values: Values, prefix: &str, is_idle: bool) -> Option<()> {
-        let (status, mut pause) = (self.feed.status(), Some(EVERY).filter(|_| !is_idle));
+        let status = self.feed.status();
+        let mut pause = Some(EVERY).filter(|_| !is_idle);
         if let Some(own) = local(&status) {
             let ended = own.attributes.keys().filter(|name| name.starts_with(prefix) && !values.contains_key(*name));
             let changed = values.iter().filter(|(name, value)| own.attributes.get(*name) != Some(value));
             for (name, value) in
                 changed.map(|(name, value)| (name, Some(value.clone()))).chain(ended.map(|name| (name, None)))
             {
-                let (change, (reply, result)) = (
-                    AttributeChange { scope: Scope::Boot(own.name.clone()), name: name.clone(), value },
-                    oneshot::channel(),
-                );
+                let change = AttributeChange { scope: Scope::Boot(own.name.clone()), name: name.clone(), value };
+                let (reply, result) = oneshot::channel();
                 if change.check().is_ok() {
                     self.errands.send(ReplicaRequest::Set(change, reply)).await.ok()?;
                     let is_refused = matches!(tokio::time::timeout(DELIVERY_WAIT, result).await, Ok(Ok(Err(_))));

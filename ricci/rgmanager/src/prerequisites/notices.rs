@@ -24,7 +24,8 @@ pub(super) fn texts(
     service: &ServiceName,
     node: &NodeName,
 ) -> (Sentence, Sentence) {
-    let (name, directory) = (service.bare(), &application.directory);
+    let name = service.bare();
+    let directory = &application.directory;
     match notice {
         Notice::Failing { container } => (
             sentence!("The container {container} of {name} is failing on {node}", container, name, node),

@@ -107,7 +107,8 @@ impl EvidenceLedger {
         for service in &conf.services {
             let tracked = self.services.entry(service.name.clone()).or_default();
             if before.is_some_and(|before| before.service(&service.name) != Some(service)) {
-                (tracked.changed_in, tracked.tried) = (conf.version, None);
+                tracked.changed_in = conf.version;
+                tracked.tried = None;
                 tracked.standing.clear();
                 self.failed_runs.all.remove(&service.name);
             }
@@ -192,7 +193,8 @@ impl EvidenceLedger {
 
     /// All that is known about a start on a node.
     pub(crate) fn judge(&self, service: &ServiceStatus, node: &NodeName, now: Time) -> NodeTrial {
-        let (report, mut checks) = (self.report(service, node, now), self.results(service, node, now));
+        let report = self.report(service, node, now);
+        let mut checks = self.results(service, node, now);
         if service.owner.as_ref() != Some(node) {
             for check in self.remembered(service, node, now) {
                 if checks.iter().all(|known| known.subject != check.subject) {
@@ -282,7 +284,8 @@ impl EvidenceLedger {
 
     /// Takes note of what a status and the present reports say about each service.
     pub(crate) fn note(&mut self, status: &ClusterStatus, me: &NodeName, attributes: &Values) {
-        let (now, accepted) = (status.at, AcceptedRisk::all(attributes, status.at));
+        let now = status.at;
+        let accepted = AcceptedRisk::all(attributes, status.at);
         self.has_task = TaskMark::all(attributes, now).iter().any(|task| task.is_running);
         for service in &status.services {
             let is_owner = service.owner.as_ref() == Some(me);
@@ -310,7 +313,8 @@ impl EvidenceLedger {
         let nodes: Vec<NodeName> = self.standbys(service).chain(&service.owner).cloned().collect();
         let found: Vec<_> =
             nodes.iter().filter_map(|node| Some((node.clone(), self.problems(service, node, now)?.1))).collect();
-        let (life_ms, is_predicted) = (LIFE_PERIODS * self.period_ms(), self.is_predicted(service));
+        let life_ms = LIFE_PERIODS * self.period_ms();
+        let is_predicted = self.is_predicted(service);
         let Some(tracked) = self.services.get_mut(&service.name) else { return };
         tracked.standing.retain(|_, (_, at)| now.since_ms(*at) <= life_ms);
         for (node, problems) in found {
@@ -343,7 +347,8 @@ impl EvidenceLedger {
 
     /// Adds the evidence to a status that has the results of its client checks.
     pub(crate) fn complete(&mut self, status: &mut ClusterStatus, conf: &Conf, attributes: &Values) {
-        let (accepted, tasks) = (AcceptedRisk::all(attributes, status.at), TaskMark::all(attributes, status.at));
+        let accepted = AcceptedRisk::all(attributes, status.at);
+        let tasks = TaskMark::all(attributes, status.at);
         let needs_fencing = conf.needs_fencing();
         let unprotected = conf.nodes.iter().filter(|it| needs_fencing && conf.nodes.len() > 1 && it.methods.is_empty());
         let unprotected = unprotected.map(|node| node.name.clone()).collect();
@@ -412,7 +417,8 @@ impl EvidenceLedger {
         } else {
             return self.fence_answers().find(|it| it.node == node.name && it.method == method.name).cloned();
         };
-        let (node, devices) = (node.name.clone(), method.device_list());
+        let node = node.name.clone();
+        let devices = method.device_list();
         Some(FenceEvidence { node, method: method.name.clone(), devices, state, by, at, took_ms: None })
     }
 

@@ -118,7 +118,8 @@ impl Runs {
     {
         let abort = CancellationToken::new();
         lock(&self.inner.aborts).insert(id, abort.clone());
-        let (inner, work) = (Arc::clone(&self.inner), work(abort));
+        let inner = Arc::clone(&self.inner);
+        let work = work(abort);
         let mut tasks = lock(&self.inner.tasks);
         // Finished tasks are collected here, so that the set holds the running ones only.
         while tasks.try_join_next().is_some() {}
@@ -271,7 +272,8 @@ impl AgentsState {
         else {
             return stopped;
         };
-        let (owner, cgroup) = (&path.to_string_lossy(), cgroups.of_resource(&spec.instance, &spec.resource));
+        let owner = &path.to_string_lossy();
+        let cgroup = cgroups.of_resource(&spec.instance, &spec.resource);
         let grace = Duration::from_millis(spec.timeout_told_ms.saturating_sub(stopped.duration_ms));
         match (ProcessCleanup { owner, cgroup, grace, may_kill: true }).run().await.as_slice() {
             [] => stopped,

@@ -105,7 +105,9 @@ async fn end_holders(spec: &RunSpec, cgroups: Option<&Cgroups>, directory: &Path
                 Some(_) => continue,
             };
             seen.insert(pid, Instant::now());
-            let (service, resource, directory) = (&spec.service, &spec.resource, directory.display());
+            let service = &spec.service;
+            let resource = &spec.resource;
+            let directory = directory.display();
             tracing::warn!("{service} {resource}: {} ({pid}) keeps {directory} busy; {action}", name.escape_debug());
             if let Some((pid, signal)) = Pid::from_raw(pid.cast_signed()).zip(signal) {
                 // It may have ended meanwhile.

@@ -75,7 +75,8 @@ impl Times {
         let few = Arc::new(Semaphore::new(ASKED_AT_ONCE));
         let mut asked = JoinSet::new();
         for (name, runner) in runners {
-            let (places, few) = (places.clone(), Arc::clone(&few));
+            let places = places.clone();
+            let few = Arc::clone(&few);
             asked.spawn(async move {
                 let _place = few.acquire().await;
                 (name, ask_agent(&places, &runner).await)

@@ -128,7 +128,8 @@ impl FileWatch {
                 () = tokio::time::sleep(TICK) => self.report().await,
                 Some(_) = looks.join_next() => {}
             }
-            let (mut services, now) = (lock(&self.services), Instant::now());
+            let mut services = lock(&self.services);
+            let now = Instant::now();
             let mut due: Vec<_> =
                 services.iter_mut().filter(|(_, watched)| watched.due.is_some_and(|at| at <= now)).collect();
             due.sort_by_key(|(_, watched)| watched.due);
@@ -161,7 +162,8 @@ impl FileWatch {
     }
 
     async fn look(self, service: ServiceName, occasion: ScanTrigger) {
-        let (look, node) = (ScanRequest { service, occasion }, conf::hostname());
+        let look = ScanRequest { service, occasion };
+        let node = conf::hostname();
         let seen = tokio::time::timeout(LOOK_LIMIT, self.ask(&look)).await.ok().and_then(Result::ok);
         let seen =
             seen.unwrap_or_else(|| ScanResponse::Unchecked(sentence!("ricci on {node} is not responding", node)));

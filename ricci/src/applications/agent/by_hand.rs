@@ -35,8 +35,8 @@ pub(super) async fn remember(
     let mut project = record.project.clone().unwrap_or_default();
     let adopted = images::adopt(application, &Vec::from_iter(own.iter().map(|it| &it.container))).await;
     if own.iter().any(|it| it.part.is_some() || is_replacement(it, record)) {
-        let (present, mut memory) =
-            (PreparedProject::of_files(application).await.ok(), ProjectRecord::read(application));
+        let present = PreparedProject::of_files(application).await.ok();
+        let mut memory = ProjectRecord::read(application);
         memory.config = present.as_ref().map(|it| it.config.clone());
         memory.names.extend(own.iter().map(|it| (it.container.label(SERVICE).to_owned(), it.details.image.clone())));
         memory.write(application);

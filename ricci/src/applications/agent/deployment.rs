@@ -27,8 +27,8 @@ async fn additions(application: &Application, project: &Project) -> BTreeSet<Str
         links,
         ..InspectedProject::default()
     });
-    let (mut memory, directory) =
-        (ProjectRecord::read(application), machine::atomic_files::resolved(Path::new(&application.directory)));
+    let mut memory = ProjectRecord::read(application);
+    let directory = machine::atomic_files::resolved(Path::new(&application.directory));
     let mut added = &used - memory.reviewed.get_or_insert_with(|| used.clone());
     memory.write(application);
     added.retain(|it| !Path::new(it).starts_with(&directory));

@@ -29,14 +29,16 @@ const STOP_POLL: Duration = Duration::from_millis(200);
 async fn stage(application: &Application, volume: &ManagedVolume, pass: Pass) -> Result<PathBuf> {
     let place = Path::new(&docker::root_folder().await?).join("cluster-copies");
     atomic_files::create_folder(&place, 0o700)?;
-    let (source, staged) = (volumes::folder(application, &volume.name), place.join(&volume.name));
+    let source = volumes::folder(application, &volume.name);
+    let staged = place.join(&volume.name);
     let copied = Box::pin(tree_copy::copy(&application.project, Path::new(&source), &staged, pass)).await;
     copied.inspect_err(|_| drop(atomic_files::remove_all(&staged))).map(|()| staged)
 }
 
 /// The volumes whose newest data is in the data folder. Fails if Docker has other data under one of their names.
 async fn stored(application: &Application, project: &Project) -> Result<Vec<ManagedVolume>> {
-    let (newer, mut all) = (volumes::newer(application)?, project.kept());
+    let newer = volumes::newer(application)?;
+    let mut all = project.kept();
     all.retain(|it| {
         Path::new(&volumes::folder(application, &it.name)).exists() && newer.get(&it.name) != Some(&it.name)
     });
@@ -72,10 +74,8 @@ pub(crate) async fn prepare(application: &Application, addresses: &[IpAddr]) -> 
 
 /// A project that leaves a running service vanishes from the status before its containers have stopped.
 pub(crate) async fn await_stop(application: &Application) -> Result<()> {
-    let (begun, limit) = (
-        Instant::now(),
-        docker_compose::stop_time(application).await?.unwrap_or(QUERY_WAIT) + docker_compose::HOOK_WAIT,
-    );
+    let begun = Instant::now();
+    let limit = docker_compose::stop_time(application).await?.unwrap_or(QUERY_WAIT) + docker_compose::HOOK_WAIT;
     while compose::ComposeRecord::read(application).is_some() {
         ensure!(begun.elapsed() < limit, "the cluster has not stopped {}", application.project);
         tokio::time::sleep(STOP_POLL).await;
@@ -87,7 +87,8 @@ pub(crate) async fn await_stop(application: &Application) -> Result<()> {
 async fn copy_directory(application: &Application, to: &Application, pass: Pass) -> Result<Application> {
     ensure!(!Path::new(&to.directory).exists(), "{} exists already; move it away", to.directory);
     let staged = Application { directory: format!("{}.incomplete", to.directory), ..to.clone() };
-    let (source, target) = (Path::new(&application.directory), Path::new(&staged.directory));
+    let source = Path::new(&application.directory);
+    let target = Path::new(&staged.directory);
     atomic_files::create_folder(target, 0o755)?;
     Box::pin(tree_copy::copy(&application.project, source, target, pass)).await?;
     Ok(staged)
@@ -107,7 +108,8 @@ async fn outside(application: &Application) -> Result<Vec<String>> {
 /// Copies the directory while the containers run. Fails if the copy would use other data, or keep the folder busy.
 pub(crate) async fn prepare_move(application: &Application, to: &Application) -> Result<()> {
     let staged = copy_directory(application, to, Pass::First).await?;
-    let (before, after) = (outside(application).await?, outside(&staged).await?);
+    let before = outside(application).await?;
+    let after = outside(&staged).await?;
     let folder = Path::new(&application.directory).parent().unwrap_or(Path::new("/"));
     let mut all = before.iter().chain(&after);
     if let Some(path) = all.find(|it| !after.contains(it) || Path::new(it).starts_with(folder)) {
@@ -137,8 +139,8 @@ pub(crate) async fn move_out(application: &Application, to: &Application) -> Res
 }
 
 async fn up(application: &Application, project: &Project, option: &str) -> Result<()> {
-    let (services, mut words) =
-        (selection::started(project, application), vec!["up", option, "--no-build", "--no-recreate"]);
+    let services = selection::started(project, application);
+    let mut words = vec!["up", option, "--no-build", "--no-recreate"];
     // A pull could replace the image that has written the data. A node that got an image from another lacks its digest.
     let is_local = project.images().values().all(|name| images::is_tag(name));
     words.extend(["--pull", if is_local { "never" } else { "missing" }]);
@@ -188,7 +190,8 @@ async fn require_unstarted(application: &Application) -> Result<()> {
 
 /// After an adoption that has removed the containers. Named volumes stay in the data folder, where Compose finds them.
 pub(crate) async fn recreate(application: &Application) -> Result<()> {
-    let (project, present) = (provide(application).await?, docker_compose::containers(application).await?);
+    let project = provide(application).await?;
+    let present = docker_compose::containers(application).await?;
     let is_original = |part: &str| present.iter().any(|it| it.label(compose::SERVICE) == part && it.state != "created");
     up(application, &project, "--no-start").await?;
     let containers = docker_compose::containers(application).await?;

@@ -68,7 +68,8 @@ pub(crate) fn forget(application: &Application) -> Result<()> {
 
 /// An update replaces what was deployed by hand.
 pub(super) fn follow_update(application: &Application, updates: &str) -> Result<()> {
-    let (noted, count) = (read_note(application)?, |text: &str| text.trim().parse::<u32>().unwrap_or_default());
+    let noted = read_note(application)?;
+    let count = |text: &str| text.trim().parse::<u32>().unwrap_or_default();
     match noted.updates.as_deref().map(count) {
         Some(before) if before < count(updates) => forget(application),
         Some(_) => write_note(application, ImageOverride { updates: Some(updates.to_owned()), ..noted }),
@@ -90,7 +91,8 @@ pub(super) async fn take_names(application: &Application) -> Result<()> {
 
 /// The images of a running project, for cluster.conf. Each gets its tag of the cluster.
 pub(super) async fn settle(application: &Application, project: &Project, updates: &str) -> Result<Images> {
-    let (mut noted, mut all) = (read_note(application)?, Images::new());
+    let mut noted = read_note(application)?;
+    let mut all = Images::new();
     for (part, name) in project.images() {
         if !noted.images.contains_key(&part) && !application.images.contains_key(&part) {
             let id =
@@ -117,9 +119,11 @@ pub(super) fn is_outdated(application: &Application, all: &[ContainerObservation
 
 /// Keeps the images with which somebody has created these containers.
 pub(super) async fn adopt(application: &Application, containers: &[&Container]) -> Result<()> {
-    let (mut noted, pins) = (read_note(application)?, &application.images);
+    let mut noted = read_note(application)?;
+    let pins = &application.images;
     for container in containers.iter().filter(|it| !pins.is_empty() && it.state != "created") {
-        let (part, id) = (container.label(SERVICE), short_id(&container.image_id));
+        let part = container.label(SERVICE);
+        let id = short_id(&container.image_id);
         // The two image stores of Docker give one image different IDs.
         let local = match pins.get(part) {
             Some(pin) => docker::image(&application.tag(part, pin)).await?,
@@ -184,7 +188,8 @@ pub(super) async fn restore_names(application: &Application, project: &Project, 
 
 /// The name to run for each of `Project::images`. Adds the volumes of the images to the project.
 pub(super) async fn choose(application: &Application, project: &mut Project) -> Result<BTreeMap<String, String>> {
-    let (others, mut names) = (by_hand(application)?, project.images());
+    let others = by_hand(application)?;
+    let mut names = project.images();
     for (part, name) in &mut names {
         let id = others.get(part).or(application.images.get(part));
         if let Some(id) = id {
@@ -207,7 +212,8 @@ pub(super) async fn choose(application: &Application, project: &mut Project) -> 
 
 /// Keeps the service from nodes that cannot have the images of this project.
 pub(super) fn note_others(application: &Application, project: &Project) -> Result<()> {
-    let (others, pins) = (by_hand(application)?, &application.images);
+    let others = by_hand(application)?;
+    let pins = &application.images;
     let has_others = project.parts.iter().any(|it| others.contains_key(&it.name) || !pins.contains_key(&it.name));
     let has_others = !pins.is_empty() && has_others;
     if !has_others || !compose::has_other_images(application) {

@@ -60,7 +60,8 @@ impl ProjectRecord {
 
     /// Like `read`. The first time, finds the services of profiles that can end, do not run, and that no other uses.
     pub(super) async fn examined(application: &Application, config: &Value) -> Result<Self> {
-        let (mut memory, Application { profiles, images, needed, .. }) = (Self::read(application), application);
+        let mut memory = Self::read(application);
+        let Application { profiles, images, needed, .. } = application;
         if memory.doubtful.is_none() && !profiles.is_empty() && !images.is_empty() && needed.is_empty() {
             let running = super::docker_compose::running(application).await?;
             let project = Project::read(config);

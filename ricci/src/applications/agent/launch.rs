@@ -38,7 +38,8 @@ pub(super) struct Action<'a> {
 impl Action<'_> {
     /// Stops the containers in the reverse order of their dependencies, and removes them with their networks.
     pub(super) async fn take_down(&self, record: &ComposeRecord) -> Result<()> {
-        let (application, words) = (self.application, ["down", "--remove-orphans"]);
+        let application = self.application;
+        let words = ["down", "--remove-orphans"];
         // Only the file has the hooks. If one fails, Compose leaves its container running.
         if record.project.iter().flat_map(|it| &it.parts).any(|part| part.has_stop_hook)
             && let Some(wait) = docker_compose::stop_time(application).await?
@@ -57,7 +58,8 @@ impl Action<'_> {
     /// last ran takes their place, with the present images.
     pub(super) async fn launch(&self, record: &mut ComposeRecord) -> Result<()> {
         let application = self.application;
-        let (last, stamp) = (ProjectRecord::read(application).config, trial::stamp(application));
+        let last = ProjectRecord::read(application).config;
+        let stamp = trial::stamp(application);
         record.files = FileCheck::default();
         images::follow_update(application, &self.updates)?;
         let (error, is_from_start) = match PreparedProject::of_files(application).await {
@@ -77,7 +79,8 @@ impl Action<'_> {
             Err(error) => (error, false),
         };
         let Some(last) = last else { return Err(error) };
-        let (last, why) = (PreparedProject::of(application, last).await?, trial::refusal(&error));
+        let last = PreparedProject::of(application, last).await?;
+        let why = trial::refusal(&error);
         docker_compose::log(application, &format!("{why}; starting the project that last ran")).await;
         record.files = FileCheck {
             stamp,
@@ -100,7 +103,8 @@ impl Action<'_> {
         record: &mut ComposeRecord,
         PreparedProject { config, project, images }: PreparedProject,
     ) -> Result<()> {
-        let (application, mut kept) = (self.application, project.kept());
+        let application = self.application;
+        let mut kept = project.kept();
         volumes::note_newer(application, &kept, !record.parts.is_empty()).await?;
         volumes::require_data(application, &kept).await?;
         images::note_others(application, &project)?;
@@ -118,8 +122,8 @@ impl Action<'_> {
         for volume in &mut kept {
             volume.name = volumes::provide(application, volume).await?;
         }
-        let (is_update, usual) =
-            (memory.updates.as_ref().is_some_and(|it| *it != self.updates), selection::started(&project, application));
+        let is_update = memory.updates.as_ref().is_some_and(|it| *it != self.updates);
+        let usual = selection::started(&project, application);
         let started = project.parts.iter().filter(|part| is_update || usual.contains(&part.name));
         record.parts = started
             .map(|it| (it.name.clone(), ExpectedContainers { replicas: it.replicas, may_end: it.may_end }))
@@ -127,14 +131,19 @@ impl Action<'_> {
         if is_update || memory.names.is_empty() {
             memory.names = project.images();
         }
-        (memory.config, memory.updates) = (Some(config.clone()), Some(self.updates.clone()));
-        (memory.node, memory.bound) = (conf::hostname(), kept.iter().map(|it| it.name.clone()).collect());
+        memory.config = Some(config.clone());
+        memory.updates = Some(self.updates.clone());
+        memory.node = conf::hostname();
+        memory.bound = kept.iter().map(|it| it.name.clone()).collect();
         memory.write(application);
         compose::write_note(application, "json", &managed(config, &images, &kept).to_string())?;
-        (record.project, record.phase) = (Some(project), Phase::Starting);
-        (record.changed_at, record.changing) = (Some(uptime()), None);
+        record.project = Some(project);
+        record.phase = Phase::Starting;
+        record.changed_at = Some(uptime());
+        record.changing = None;
         record.restarts.clear();
-        (record.deployed, record.additions) = (None, None);
+        record.deployed = None;
+        record.additions = None;
         record.write(application)?;
         self.bring_up(record).await
     }
@@ -171,8 +180,10 @@ impl Action<'_> {
 
     /// Returns when the containers that clients need are ready. `up --wait` would refuse jobs, and wait for the others.
     pub(super) async fn bring_up(&self, record: &mut ComposeRecord) -> Result<()> {
-        let (application, project) = (self.application, record.project.clone().unwrap_or_default());
-        let (all, needed) = (Names::from_iter(record.parts.keys().cloned()), selection::needed(&project, application));
+        let application = self.application;
+        let project = record.project.clone().unwrap_or_default();
+        let all = Names::from_iter(record.parts.keys().cloned());
+        let needed = selection::needed(&project, application);
         let vital = selection::with_dependencies(&project, |it| needed.contains(&it.name) && all.contains(&it.name));
         let periods =
             Duration::from_secs(project.parts.iter().map(|it| it.start_period_s).fold(0, u64::saturating_add));
@@ -226,7 +237,8 @@ impl Start<'_> {
 
     /// Compose waits for dependencies, which may need a restart or a report meanwhile.
     async fn up(&mut self, services: &Names) -> Result<()> {
-        let (action, wait) = (self.action, self.left().max(2 * QUERY_WAIT));
+        let action = self.action;
+        let wait = self.left().max(2 * QUERY_WAIT);
         let mut up = Box::pin(action.up(services.iter().map(String::as_str), wait));
         loop {
             match tokio::time::timeout(2 * POLL_MAX, &mut up).await {
@@ -250,7 +262,8 @@ impl Start<'_> {
 
     /// Restarts what has exited, and reports what is slow.
     async fn tend(&mut self) -> Result<Vec<ContainerObservation>> {
-        let (application, before) = (self.action.application, self.record.clone());
+        let application = self.action.application;
+        let before = self.record.clone();
         let all = observe(application, self.record).await?;
         // A crash may be due to a database that is still recovering.
         let is_excused = all.iter().any(|it| it.is_needed && matches!(it.state, State::Starting | State::Unhealthy));
@@ -264,7 +277,8 @@ impl Start<'_> {
                 bail!("{}", seen.describe().await);
             }
             if since.get_or_insert_with(Instant::now).elapsed() >= repairs::PAUSE * 2_u32.pow((*restarts).min(6)) {
-                (*restarts, *since) = (*restarts + u32::from(!is_excused || *restarts < 6), None);
+                *restarts = *restarts + u32::from(!is_excused || *restarts < 6);
+                *since = None;
                 docker::start(&seen.container.id).await?;
             }
         }

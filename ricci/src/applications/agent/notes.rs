@@ -31,7 +31,8 @@ pub(super) fn prepare(application: &Application) {
 
 pub(super) fn write(application: &Application, name: &str, note: &impl Serialize) -> Result<()> {
     super::volumes::create_parents(application)?;
-    let (target, mut text) = (path(application, name), serde_json::to_vec(note)?);
+    let target = path(application, name);
+    let mut text = serde_json::to_vec(note)?;
     let Err(error) = atomic_files::write_atomic(&target, &text, 0o600) else { return Ok(()) };
     let room = Some(path(application, &format!("{name}.reserve"))).filter(|it| it.exists()).unwrap_or(target.clone());
     let Ok(file) = std::fs::File::options().write(true).open(&room) else { return Err(error.into()) };

@@ -163,7 +163,8 @@ pub(super) fn notices(
         |it: &&ContainerObservation| it.state == State::Healthy || record.were_healthy.contains(&it.container.id);
     record.were_healthy = all.iter().filter(was_healthy).map(|it| it.container.id.clone()).collect();
     let notice = |seen: &ContainerObservation| {
-        let (part, container) = (seen.part.as_ref().filter(|_| seen.has_started())?, seen.container.name().to_owned());
+        let part = seen.part.as_ref().filter(|_| seen.has_started())?;
+        let container = seen.container.name().to_owned();
         // Many workers have the image of a server, with its ports.
         let is_expected = part.is_awaited
             || seen.state == State::Unhealthy

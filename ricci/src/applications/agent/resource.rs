@@ -96,7 +96,8 @@ async fn start(action: &Action<'_>, record: Option<ComposeRecord>) -> Result<()>
 
 /// Fails only if containers still run.
 async fn stop(action: &Action<'_>, record: Option<ComposeRecord>) -> Result<()> {
-    let (application, record) = (action.application, record.unwrap_or_default());
+    let application = action.application;
+    let record = record.unwrap_or_default();
     if docker::is_running() || docker::has_any_process() {
         start_docker(action).await?;
         let was_started = !record.parts.is_empty();

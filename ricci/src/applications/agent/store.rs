@@ -58,10 +58,12 @@ async fn copy(application: &Application, store: &str, pass: Pass) -> Result<Path
 
 /// Finds what would make the move fail, and does all that is possible while the containers run.
 pub(crate) async fn prepare(application: &Application) -> Result<()> {
-    let (store, present) = (application.store_path().context("no store is given")?, application.without_store());
+    let store = application.store_path().context("no store is given")?;
+    let present = application.without_store();
     let record = compose::ComposeRecord::read(application).context("the application does not run on this node")?;
     volumes::require_data(&present, &record.project.unwrap_or_default().kept()).await?;
-    let (source, target) = (present.data_folder(), application.volumes_folder());
+    let source = present.data_folder();
+    let target = application.volumes_folder();
     ensure!(volumes::is_empty(&target), "{target} has other data; move it away");
     for path in [&source, &present.volumes_folder()] {
         let is_plain = !Path::new(path).is_symlink() && is_beside(application, path).await?;
@@ -85,12 +87,14 @@ pub(crate) async fn prepare(application: &Application) -> Result<()> {
 /// Before a start: moves the data folder to the store, unless the store has volumes.
 pub(super) async fn enter(application: &Application, budget: &Budget) -> Result<()> {
     let Some(store) = application.store_path() else { return Ok(()) };
-    let (folder, former) = (replicated(application, store), application.without_store());
+    let folder = replicated(application, store);
+    let former = application.without_store();
     ensure!(
         folder.as_ref().is_none_or(|(_, device)| files_and_store::is_on(Path::new(store), device)),
         "{store} is not mounted from the replicated folder; set store only with ccs --movevolumes"
     );
-    let (source, target) = (PathBuf::from(former.data_folder()), PathBuf::from(application.data_folder()));
+    let source = PathBuf::from(former.data_folder());
+    let target = PathBuf::from(application.data_folder());
     let has_only_volumes =
         volumes::is_empty(&application.volumes_folder()) && !volumes::is_empty(&former.volumes_folder());
     if !source.exists() || (target.exists() && !has_only_volumes) {

@@ -87,8 +87,8 @@ pub(super) fn missing_file(config: &Value) -> Option<String> {
 }
 
 async fn try_files(application: &Application, record: &mut ComposeRecord) -> Result<()> {
-    let (PreparedProject { config, project, images }, mut memory) =
-        (PreparedProject::of_files(application).await?, ProjectRecord::read(application));
+    let PreparedProject { config, project, images } = PreparedProject::of_files(application).await?;
+    let mut memory = ProjectRecord::read(application);
     if memory.config.as_ref() != Some(&config) {
         try_generated(application, &config).await?;
     }
@@ -105,7 +105,8 @@ async fn try_files(application: &Application, record: &mut ComposeRecord) -> Res
     let missing = missing_file(&config);
     // 0.4.0 has started the containers, and has noted neither.
     if record.project.is_none() {
-        (memory.config, record.project) = (Some(config), Some(project));
+        memory.config = Some(config);
+        record.project = Some(project);
     }
     memory.write(application);
     missing.map_or(Ok(()), |path| Err(anyhow!("{path} does not exist")))
@@ -123,7 +124,9 @@ pub(super) fn notices(record: &ComposeRecord, all: &[ContainerObservation]) -> V
 
 /// Tests the files if they have changed, and from time to time.
 pub(super) async fn check(application: &Application, record: &mut ComposeRecord) {
-    let (stamp, at_s, last) = (stamp(application), uptime().as_secs(), &record.files);
+    let stamp = stamp(application);
+    let at_s = uptime().as_secs();
+    let last = &record.files;
     let pause_s = if last.refusal.is_some() { AGAIN_AFTER_REFUSAL_S } else { AGAIN_S };
     if stamp != last.stamp || (!last.is_from_start && at_s.saturating_sub(last.at_s) >= pause_s) {
         record.files = FileCheck { stamp, at_s, ..FileCheck::default() };

@@ -68,7 +68,8 @@ pub(super) fn rename(from: &Path, to: &Path) -> Result<()> {
 
 /// Moves the data of a volume to the first free `NAME.NUMBER` in another folder of the data folder.
 pub(super) fn set_aside(application: &Application, name: &str, place: &str) -> Result<()> {
-    let (present, place) = (folder(application, name), notes::path(application, place));
+    let present = folder(application, name);
+    let place = notes::path(application, place);
     if is_empty(&present) {
         drop(std::fs::remove_dir(&present));
         return Ok(());
@@ -86,7 +87,8 @@ pub(super) fn copy_note(application: &Application, name: &str) -> PathBuf {
 /// For the adoption: copies the data of a volume into the data folder.
 pub(crate) async fn copy(application: &Application, volume: &ManagedVolume, source: &str, pass: Pass) -> Result<()> {
     create_parents(application)?;
-    let (note, target) = (copy_note(application, &volume.name), folder(application, &volume.name));
+    let note = copy_note(application, &volume.name);
+    let target = folder(application, &volume.name);
     if atomic_files::read(&note)?.as_deref() != Some(source.as_bytes()) {
         set_aside(application, &volume.name, REPLACED)?;
         atomic_files::write_atomic(&note, source.as_bytes(), 0o600)?;
@@ -140,10 +142,12 @@ pub(crate) fn write_newer(application: &Application, volumes: BTreeMap<String, S
 /// Finds the volumes that somebody has created in Docker's own folder, as `down -v` and `up` do. They count only if no
 /// other node has run the application since. `is_owner`: this node runs it now.
 pub(super) async fn note_newer(application: &Application, kept: &[ManagedVolume], is_owner: bool) -> Result<()> {
-    let (before, memory, mut containers) =
-        (newer(application)?, ProjectRecord::read(application), docker_compose::containers(application).await?);
+    let before = newer(application)?;
+    let memory = ProjectRecord::read(application);
+    let mut containers = docker_compose::containers(application).await?;
     containers.retain(|it| it.state != "created" && !compose::is_one_off(it));
-    let (mut all, was_last) = (before.clone(), memory.node == hostname());
+    let mut all = before.clone();
+    let was_last = memory.node == hostname();
     for volume in kept {
         let Some((name, source)) = in_docker(volume, &containers).await? else { continue };
         let is_mounted = containers.iter().flat_map(Container::mounts).any(|it| it.name == name);
@@ -161,7 +165,8 @@ pub(super) async fn note_newer(application: &Application, kept: &[ManagedVolume]
 
 /// Copies one of `newer` into the data folder, and keeps the former data beside it.
 pub(super) async fn store(application: &Application, name: &str) -> Result<()> {
-    let (mut all, target) = (newer(application)?, folder(application, name));
+    let mut all = newer(application)?;
+    let target = folder(application, name);
     let Some(own) = all.remove(name) else { return Ok(()) };
     if let Some(source) = docker::volume(&own).await?.and_then(|it| it.own_folder) {
         let incomplete = PathBuf::from(format!("{target}.incomplete"));
@@ -227,7 +232,8 @@ pub(super) async fn require_data(application: &Application, kept: &[ManagedVolum
 
 /// Makes sure that Docker has a volume with the newest data, and returns its name.
 pub(super) async fn provide(application: &Application, volume: &ManagedVolume) -> Result<String> {
-    let (target, mut name) = (folder(application, &volume.name), volume.name.clone());
+    let target = folder(application, &volume.name);
+    let mut name = volume.name.clone();
     if let Some(own) = newer(application)?.remove(&name) {
         return Ok(own);
     }

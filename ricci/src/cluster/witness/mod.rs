@@ -84,7 +84,8 @@ pub(crate) async fn put(
         ("cluster.p12", decode(&contents.key)?),
         (ORIGINAL, certificate.text.into_bytes()),
     ];
-    let (database, new) = (database(&app), database(&app).with_extension("new"));
+    let database = database(&app);
+    let new = database.with_extension("new");
     let folder = new.clone();
     atomic_files::off_loop(move || {
         atomic_files::remove_all(&folder)?;
@@ -113,7 +114,8 @@ fn unusable(why: &str) -> sentence::Sentence {
 
 /// Does what corosync-qdevice-net-certutil does, which works only on the final folder.
 async fn import(folder: &str) -> Result<(), ApiError> {
-    let (authority, key) = (format!("{folder}/authority.der"), format!("{folder}/cluster.p12"));
+    let authority = format!("{folder}/authority.der");
+    let key = format!("{folder}/cluster.p12");
     let commands: [(&str, &[&str]); 3] = [
         ("certutil", &["-N", "-d", folder, "--empty-password"]),
         ("certutil", &["-A", "-d", folder, "-n", "QNet CA", "-t", "CT,c,c", "-i", &authority]),

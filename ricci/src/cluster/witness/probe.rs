@@ -43,7 +43,8 @@ pub(crate) async fn probe(
     State(app): State<Arc<App>>,
     JsonBody(probe): JsonBody<ProbeWitness>,
 ) -> Result<Json<WitnessProbe>, ApiError> {
-    let (folder, host) = (app.options.corosync_dir.clone(), probe.host.clone());
+    let folder = app.options.corosync_dir.clone();
+    let host = probe.host.clone();
     // As for corosync.conf, so that the same address is tested.
     let (is_loopback, address) = atomic_files::off_loop(move || {
         let mut addresses = Addresses::read(&folder);
@@ -94,7 +95,8 @@ async fn fingerprint(address: SocketAddr, cluster: &str) -> io::Result<Fingerpri
     let name = [&CLUSTER_NAME.to_be_bytes()[..], &length.to_be_bytes()[..], cluster.as_bytes()].concat();
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(&message(PREINIT, &name)).await?;
-    let (kind, length) = (stream.read_u16().await?, stream.read_u32().await?);
+    let kind = stream.read_u16().await?;
+    let length = stream.read_u32().await?;
     if kind != PREINIT_REPLY || length > REPLY_BYTES_MAX {
         return Err(io::ErrorKind::InvalidData.into());
     }

@@ -38,9 +38,11 @@ impl NodeNames {
     fn blank(&self, line: &str) -> String {
         let joins = |letter: char| letter.is_alphanumeric() || "-_".contains(letter);
         self.0.iter().fold(line.to_owned(), |line, name| {
-            let (mut blanked, mut done) = (String::new(), 0);
+            let mut blanked = String::new();
+            let mut done = 0;
             for (at, _) in line.to_ascii_lowercase().match_indices(name.as_str()) {
-                let (before, after) = (&line[..at], &line[at + name.len()..]);
+                let before = &line[..at];
+                let after = &line[at + name.len()..];
                 if !before.ends_with(joins) && !before.ends_with('.') && !after.starts_with(joins) {
                     blanked.extend([&line[done..at], "\0"]);
                     done = at + name.len();
@@ -101,7 +103,9 @@ impl ContentSummary {
         // Such as a password that begins with a number sign.
         let is_one_word = text.split_ascii_whitespace().nth(1).is_none();
         let is_indented = INDENTED.iter().any(|ending| path.ends_with(ending));
-        let (mut settings, mut node_lines, mut has_generated) = (Vec::new(), Vec::new(), false);
+        let mut settings = Vec::new();
+        let mut node_lines = Vec::new();
+        let mut has_generated = false;
         for whole in
             text.lines().filter(|line| !line.trim_ascii().is_empty() && (is_one_word || !is_comment(line.trim_ascii())))
         {

@@ -86,7 +86,8 @@ impl UnitHints {
         let sources: BTreeSet<&String> = own.iter().map(|name| &packages.all[*name].source).collect();
         self.names.extend(own.iter().chain(&sources).map(|name| (*name).clone()));
         let is_own = |name: &String| sources.contains(&packages.all[name].source) && !name.ends_with("-client");
-        let (mut found, mut shared) = (BTreeSet::new(), BTreeSet::from(["/etc", "/etc/default", "/etc/sysconfig"]));
+        let mut found = BTreeSet::new();
+        let mut shared = BTreeSet::from(["/etc", "/etc/default", "/etc/sysconfig"]);
         for (path, users) in
             packages.paths.iter().filter(|(path, users)| path.starts_with("/etc/") && users.iter().any(is_own))
         {
@@ -168,7 +169,8 @@ pub fn behind_links(
     (declared, disk): (&FileSet, &Tree),
     is_allowed: impl Fn(&str) -> bool,
 ) -> BTreeSet<String> {
-    let (mut scanner, mut compared) = (Scanner::default(), proposed.clone());
+    let mut scanner = Scanner::default();
+    let mut compared = proposed.clone();
     let all = FileSet { paths: &proposed.paths | &declared.paths, ..FileSet::default() };
     // The comparison reports what cannot be read.
     let targets =
@@ -191,7 +193,8 @@ pub async fn propose_with_programs(
     programs: &Programs,
     is_allowed: impl Fn(&str) -> bool + Send + 'static,
 ) -> Result<(FileSet, ProgramRoots)> {
-    let (mut clues, bus) = (UnitHints::default(), &mut Bus::default());
+    let mut clues = UnitHints::default();
+    let bus = &mut Bus::default();
     for name in programs.units.iter().filter(|name| systemd::is_running() && !is_needed_by_node(name)) {
         let server = Box::pin(Server::read(bus, name)).await.map_err(|error| cannot_read(name, error))?;
         for unit in server.permanent_units().filter(|unit| !unit.is_missing()) {

@@ -73,7 +73,8 @@ pub struct IncomingVersion {
 
 impl Replica {
     pub fn open(store: Store, node: NodeName) -> Result<Self> {
-        let (state, scanner) = (store.load(STATE)?.unwrap_or_default(), Scanner::below(&store.root));
+        let state = store.load(STATE)?.unwrap_or_default();
+        let scanner = Scanner::below(&store.root);
         Ok(Self { store, node, scanner, state, likenesses: BTreeMap::new(), names: NodeNames::default() })
     }
 
@@ -134,14 +135,16 @@ impl Replica {
     }
 
     fn about(&self, number: u32, mut changed: Vec<String>, at: Time) -> FileVersion {
-        let (id, changed_count) = (format!("{number}-{:08x}", random() & 0xffff_ffff), changed.len());
+        let id = format!("{number}-{:08x}", random() & 0xffff_ffff);
+        let changed_count = changed.len();
         changed.truncate(CHANGED_LISTED);
         FileVersion { id, node: self.node.clone(), at, changed, changed_count, was_replaced: false }
     }
 
     /// Saves a version, and returns a state that lists it.
     pub(super) fn with(&self, version: &Version) -> Result<State> {
-        let (mut state, mut counts) = (self.state.clone(), [0, 0]);
+        let mut state = self.state.clone();
+        let mut counts = [0, 0];
         self.store.save(&format!("{VERSIONS}/{}", version.id()), version)?;
         state.kept.retain(|kept| kept.id != version.id());
         let needed = [self.state.current.as_ref().map(|it| &it.about.id), self.state.open.as_ref().map(|it| &it.id)];

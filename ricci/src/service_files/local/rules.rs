@@ -78,9 +78,12 @@ pub fn plan<E>(
     offered: &Version,
     mut likeness: impl FnMut(&str, Option<&FileEntry>) -> Result<DifferenceKind, E>,
 ) -> Result<Plan, E> {
-    let (mut plan, mut is_edited, mut has_news) = (Plan::default(), false, false);
+    let mut plan = Plan::default();
+    let mut is_edited = false;
+    let mut has_news = false;
     for path in changed(disk, &offered.tree).into_iter().filter(|path| offered.files.covers(path)) {
-        let (own, their) = (disk.get(&path), offered.tree.get(&path));
+        let own = disk.get(&path);
+        let their = offered.tree.get(&path);
         // A path that is newly declared has no earlier state from which an edit could be told.
         let before = base.filter(|base| base.files.covers(&path)).map_or(own, |base| base.tree.get(&path));
         // A deleted folder stays while it has files that are not copied.

@@ -85,7 +85,8 @@ impl Scanner {
         if *self.tree != tree {
             self.tree = Arc::new(tree);
         }
-        (self.files, self.stamps) = (files.clone(), stamps);
+        self.files = files.clone();
+        self.stamps = stamps;
         Ok(Arc::clone(&self.tree))
     }
 
@@ -136,7 +137,8 @@ pub(super) fn meaning_of(
 
 impl TreeWalk<'_> {
     fn visit(&mut self, place: &FolderEntry<'_>) -> Result<()> {
-        let (path, full) = (place.path, self.last.full(place.path));
+        let path = place.path;
+        let full = self.last.full(place.path);
         if !self.files.covers(path) || self.tree.contains_key(path) {
             return Ok(());
         }

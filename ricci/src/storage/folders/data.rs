@@ -101,7 +101,8 @@ async fn write_receipt(device: &str, state: DataState) -> Result<(), ApiError> {
 
 /// With an inode for each block if the files of `source` would take over half of the usual number.
 async fn make_file_system(name: &str, source: &Path) -> Result<(), ApiError> {
-    let (source, device) = (source.to_owned(), drbd::device(name));
+    let source = source.to_owned();
+    let device = drbd::device(name);
     let counted = atomic_files::off_loop(move || {
         let mut count = 0_u64;
         let store = Some(files_and_store::store_of(&source)).filter(|it| files_and_store::is_store(it));
@@ -125,9 +126,11 @@ pub(crate) async fn while_unserved<T>(
     pass: Pass,
     work: impl Future<Output = Result<T, ApiError>>,
 ) -> Result<T, ApiError> {
-    let (mountpoint, device) = (space::find(name).await?.mountpoint, drbd::device(name));
+    let mountpoint = space::find(name).await?.mountpoint;
+    let device = drbd::device(name);
     require_unused(app, name).await?;
-    let (own, directory) = (contents(name).await?.state, Path::new(&mountpoint));
+    let own = contents(name).await?.state;
+    let directory = Path::new(&mountpoint);
     let is_only_copy = own == DataState::Filled
         && !mount_points::has_files(directory)
         && mount_points::has_changed(directory).await != Some(false);

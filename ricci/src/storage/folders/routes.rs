@@ -35,7 +35,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 async fn read_data(name: &str) -> Result<FolderData, ApiError> {
     let contents = data::contents(name).await?;
-    let (copied_to, progress) = (data::copied_to(name, &contents), tree_copy::progress(name));
+    let copied_to = data::copied_to(name, &contents);
+    let progress = tree_copy::progress(name);
     Ok(FolderData { contents, copied_to, has_newer_files: false, progress })
 }
 
@@ -164,7 +165,8 @@ async fn fill(app: &App, name: &str, pass: Pass) -> Result<Sentence, ApiError> {
 
 /// Only within `folder_data::while_unserved`.
 pub(crate) async fn copy_in(name: &str, pass: Pass) -> Result<Sentence, ApiError> {
-    let (mountpoint, device) = (space::find(name).await?.mountpoint, drbd::device(name));
+    let mountpoint = space::find(name).await?.mountpoint;
+    let device = drbd::device(name);
     let work = async {
         let mut all = vec![(WORK.to_owned(), mountpoint.clone())];
         if store(&mountpoint).is_some() {
@@ -212,7 +214,8 @@ async fn require_at_rest(directory: &str) -> Result<(), ApiError> {
 }
 
 async fn resize(name: &str) -> Result<Sentence, ApiError> {
-    let (mountpoint, device) = (space::find(name).await?.mountpoint, drbd::device(name));
+    let mountpoint = space::find(name).await?.mountpoint;
+    let device = drbd::device(name);
     let space_bytes = space::backing(name).await?.map_or(0, |backing| backing.size_bytes);
     // DRBD keeps one bit for each 4 KB. LVM may have rounded the space up on only one node.
     let wanted = space_bytes.saturating_sub(space_bytes / 32_768 + (5 << 20));
@@ -297,7 +300,8 @@ async fn prepare_unpack(name: &str) -> Result<Sentence, ApiError> {
 }
 
 async fn unpack(name: &str, in_place: bool) -> Result<Sentence, ApiError> {
-    let (mountpoint, device) = (space::find(name).await?.mountpoint, drbd::device(name));
+    let mountpoint = space::find(name).await?.mountpoint;
+    let device = drbd::device(name);
     let data = read_data(name).await?;
     match (data.contents.state, data.copied_to) {
         (DataState::Unreadable, _) => {

@@ -52,7 +52,8 @@ pub(crate) fn file_room_bytes() -> Option<u64> {
 pub(crate) async fn backing(name: &str) -> Result<Option<BackingSpace>, ApiError> {
     let Some(Folder { mountpoint, space }) = read(name).await? else { return Ok(None) };
     let Some((group, volume)) = space.volume(name) else {
-        let (path, room_bytes) = (Space::file(name), free_bytes(Path::new(FILES)));
+        let path = Space::file(name);
+        let room_bytes = free_bytes(Path::new(FILES));
         return Ok(Some(BackingSpace {
             mountpoint,
             size_bytes: std::fs::metadata(&path).map_or(0, |it| it.len()),
@@ -81,7 +82,8 @@ pub(crate) async fn create(
     space: &Space,
     size_mb: u64,
 ) -> Result<Sentence, ApiError> {
-    let (name, device) = (definition.resource.as_str(), space.device(&definition.resource));
+    let name = definition.resource.as_str();
+    let device = space.device(&definition.resource);
     let path = definition_file(name)?;
     if definition.hosts.iter().all(|host| host.hostname != facts::hostname() || host.disk != device) {
         return Err(refused(&sentence!(
@@ -128,7 +130,8 @@ pub(crate) async fn create(
 
 /// Tells a folder that never had a file system from one whose superblock is damaged.
 async fn mark_blank(device: String) -> Result<(), ApiError> {
-    let (path, mut block) = (PathBuf::from(device), BLANK.to_vec());
+    let path = PathBuf::from(device);
+    let mut block = BLANK.to_vec();
     block.resize(SUPERBLOCK.len(), 0);
     let written = atomic_files::off_loop(move || {
         let write = |file: File| file.write_all_at(&block, SUPERBLOCK.start as u64).and_then(|()| file.sync_all());
@@ -165,7 +168,8 @@ async fn allocate(name: &str, size_mb: u64) -> Result<(), ApiError> {
 }
 
 pub(crate) async fn enlarge(name: &str, size_mb: u64) -> Result<Sentence, ApiError> {
-    let (space, size_bytes) = (find(name).await?.space, backing(name).await?.map_or(0, |it| it.size_bytes));
+    let space = find(name).await?.space;
+    let size_bytes = backing(name).await?.map_or(0, |it| it.size_bytes);
     let device = space.device(name);
     if space == Space::File {
         allocate(name, size_mb).await?;

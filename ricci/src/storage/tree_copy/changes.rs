@@ -94,7 +94,8 @@ pub(super) fn correct(source: &Path, target: &Path, now: &Scan, copied: &Version
         if !own.is_file() {
             return Ok(());
         }
-        let (from, to) = (source.join(path), target.join(path));
+        let from = source.join(path);
+        let to = target.join(path);
         // A path that the scan lacks may lead through a symbolic link.
         let original =
             fs::symlink_metadata(&from).ok().filter(Metadata::is_file).map(|about| (key(path, &about), about));
@@ -124,9 +125,12 @@ fn open((path, found): (&Path, &Metadata), writes: bool) -> io::Result<File> {
 /// Writes only the blocks that differ, because each write goes over the network. Before 3.2.4, rsync can damage a
 /// sparse file when it does that.
 fn patch(original: (&Path, &Metadata), copy: (&Path, &Metadata)) -> io::Result<()> {
-    let (from, to, length) = (open(original, false)?, open(copy, true)?, original.1.len());
+    let from = open(original, false)?;
+    let to = open(copy, true)?;
+    let length = original.1.len();
     to.set_len(length)?;
-    let (mut wanted, mut present) = (vec![0; BLOCK_BYTES], vec![0; BLOCK_BYTES]);
+    let mut wanted = vec![0; BLOCK_BYTES];
+    let mut present = vec![0; BLOCK_BYTES];
     for at in (0..length).step_by(BLOCK_BYTES) {
         let size = usize::try_from(length - at).map_or(BLOCK_BYTES, |rest| rest.min(BLOCK_BYTES));
         from.read_exact_at(&mut wanted[..size], at)?;

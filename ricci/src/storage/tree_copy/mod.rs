@@ -36,7 +36,8 @@ pub(crate) async fn copy(name: &str, source: &Path, target: &Path, pass: Pass) -
     abort(name);
     let [source, target, state] = [source, target, &state_folder(name)].map(|path| path.display().to_string());
     let arguments = ["copy-files", if pass == Pass::First { "first" } else { "last" }, &source, &target, &state];
-    let (program, wait) = (Path::new("/proc/self/exe"), Duration::from_secs(calls::COPY_S));
+    let program = Path::new("/proc/self/exe");
+    let wait = Duration::from_secs(calls::COPY_S);
     let ended = Run { program, arguments: &arguments, environment: &[], stdin: b"", wait }.end().await?;
     match ended.code {
         Some(0) => Ok(()),
@@ -48,7 +49,9 @@ pub(crate) async fn copy(name: &str, source: &Path, target: &Path, pass: Pass) -
 /// The process and the progress of a pass that is running.
 fn running(name: &str) -> Option<(i32, CopyProgress)> {
     let state = state_folder(name);
-    matches!(File::open(&state).ok()?.try_lock_shared(), Err(TryLockError::WouldBlock)).then_some(())?;
+    if !matches!(File::open(&state).ok()?.try_lock_shared(), Err(TryLockError::WouldBlock)) {
+        return None;
+    }
     serde_json::from_slice(&fs::read(state.join(pass::PROGRESS)).ok()?).ok()
 }
 

@@ -96,7 +96,9 @@ impl CopyFiles {
         let arguments = OPTIONS.split(' ').map(OsString::from).chain(folders.map(OsString::from));
         let mut rsync = inheriting::start_writing_to("rsync", arguments, writer)
             .context("cannot run rsync; install its package")?;
-        let (mut errors, mut lasting, mut shown_mb) = (Vec::new(), None, None);
+        let mut errors = Vec::new();
+        let mut lasting = None;
+        let mut shown_mb = None;
         for part in BufReader::new(output).split(b'\r').map_while(Result::ok) {
             let part = String::from_utf8_lossy(&part);
             let said = part.lines().filter_map(|line| Some(line[line.find("rsync")?..].to_owned()));
@@ -126,8 +128,8 @@ impl CopyFiles {
 
     /// The copy also works without it.
     fn report(&self, progress: CopyProgress) {
-        let (text, new) =
-            (serde_json::to_vec(&(std::process::id(), progress)).unwrap_or_default(), self.state.join("new"));
+        let text = serde_json::to_vec(&(std::process::id(), progress)).unwrap_or_default();
+        let new = self.state.join("new");
         let _ = fs::write(&new, text).and_then(|()| fs::rename(new, self.state.join(PROGRESS)));
     }
 }

@@ -395,8 +395,11 @@ fn copy_stops_with_its_dependency_and_waits_for_fencing() {
 
 #[test]
 fn service_that_cannot_follow_its_partner_stays_down_after_a_split() {
-    let services = floating("proxy", 1, "") + &floating("web", 2, "domain='east'");
-    let sim = pair_without_fencing(format!("{ONLY_N1}{services}<together services='proxy web'/>")).start();
+    let web = floating("web", 2, "").replace("<ip", "<require attribute='site' equals='east'/><ip");
+    let rm = format!("{}{web}<together services='proxy web'/>", floating("proxy", 1, ""));
+    let text =
+        pair_without_fencing(rm).text(1).replace("nodeid='1'>", "nodeid='1'><attribute name='site' value='east'/>");
+    let sim = boot(2, true, &sim::conf::from_text(&text));
     let found = of_link(verified(&sim, &SilentMethods::new()));
     assert!(found.starts_with("If the network of link 0 fails, web stays down"), "{found}");
 }

@@ -123,7 +123,8 @@ fn list(topic: &Topic) -> String {
 fn of_topic(topic: &Topic) -> String {
     let first = listed(topic).filter_map(|option| examples(option).into_iter().next()).take(4);
     let lines: String = first.map(|example| command_line(&example)).collect();
-    let (about, list) = (wrap(&format!("{}. {}", topic.title, topic.about), 0), list(topic));
+    let about = wrap(&format!("{}. {}", topic.title, topic.about), 0);
+    let list = list(topic);
     format!("{about}\n{list}\nExamples:\n{lines}\n'ccs COMMAND --help' explains a command and its options.\n")
 }
 
@@ -160,7 +161,8 @@ pub fn description(option: &OptionDefinition) -> String {
 pub fn examples(option: &OptionDefinition) -> Vec<String> {
     let is_command = TOPICS[0].options.iter().all(|other| other.long != option.long);
     let given = if option.examples.is_empty() && is_command { &[""][..] } else { option.examples };
-    let (host, name) = (if needs_host(option) { "-h node1 " } else { "" }, option.long.unwrap_or_default());
+    let host = if needs_host(option) { "-h node1 " } else { "" };
+    let name = option.long.unwrap_or_default();
     let line = |example: &&str| match example.starts_with("ccs ") {
         true => (*example).to_owned(),
         false => format!("ccs {host}--{name} {example}").trim_end().to_owned(),
@@ -179,7 +181,8 @@ fn head(option: &OptionDefinition) -> String {
 }
 
 fn row(head: &str, text: &str) -> String {
-    let (head, text) = (format!("  {head}"), wrap(text, COLUMN));
+    let head = format!("  {head}");
+    let text = wrap(text, COLUMN);
     match text.get(head.len()..).filter(|_| head.len() + 2 <= COLUMN) {
         Some(beside) => head + beside,
         None => format!("{head}\n{text}"),

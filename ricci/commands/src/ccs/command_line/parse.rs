@@ -57,7 +57,8 @@ pub(in crate::ccs) fn read(options: &mut Options, arguments: Vec<String>) -> Res
     // An error can come before this option.
     options.json = Getopt::new(&DEFINITION, arguments.clone()).any(|item| item == Item::Value('o', "json".into()));
     let mut getopt = Getopt::new(&DEFINITION, arguments);
-    let (mut wants_help, mut last) = (false, None);
+    let mut wants_help = false;
+    let mut last = None;
     for item in getopt.by_ref() {
         if let Item::Long(name, value) = &item {
             last = if *name == "help" { last } else { Some(*name) };

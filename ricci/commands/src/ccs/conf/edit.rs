@@ -186,7 +186,8 @@ fn add_node(document: &mut Document, name: &str, options: &Options) -> Result<()
             return Err(CcsError::new(format!("Nodeid '{id}' already exists in cluster.conf")));
         }
     }
-    let (id, votes) = (options.nodeid.map(NodeId), options.votes);
+    let id = options.nodeid.map(NodeId);
+    let votes = options.votes;
     Ok(apply(document, &Edit::AddNode { name: NodeName::from(name), id, votes, altname: None })?)
 }
 

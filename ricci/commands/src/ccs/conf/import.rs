@@ -136,7 +136,9 @@ fn read_keepalived(node: NodeName, path: &str) -> Result<NodeFiles, CcsError> {
         return Ok(NodeFiles { node, main: read_required(path, 4 * BYTES_MAX)?, others: None });
     }
     let main = read_required(&format!("{path}/keepalived.conf"), 4 * BYTES_MAX)?;
-    let (mut others, mut names, mut next) = (BTreeMap::new(), names_in(folder), 0);
+    let mut others = BTreeMap::new();
+    let mut names = names_in(folder);
+    let mut next = 0;
     while let Some(name) = names.get(next).cloned() {
         if names.len() > ENTRIES_MAX {
             return Err(CcsError::new(format!(
@@ -165,7 +167,8 @@ pub(in crate::ccs) fn split_answers<'w>(words: impl Iterator<Item = &'w String>)
 }
 
 fn split_by<'w>(words: impl Iterator<Item = &'w String>, is_key: fn(&str) -> bool) -> (Answers, Vec<String>) {
-    let (mut answers, mut others) = (Answers::default(), Vec::new());
+    let mut answers = Answers::default();
+    let mut others = Vec::new();
     for word in words {
         match word.split_once('=').filter(|(key, _)| is_key(key)) {
             Some((key, answer)) => answers.0.extend([(key.to_owned(), answer.to_owned())]),

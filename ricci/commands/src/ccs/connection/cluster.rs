@@ -81,7 +81,8 @@ impl Nodes {
         text: &str,
     ) -> std::result::Result<Self, CcsError> {
         let conf = load_view(text).ok_or_else(|| CcsError::new("correct the errors in cluster.conf first"))?;
-        let (home, credentials) = (StateFolder::open()?, options.credentials());
+        let home = StateFolder::open()?;
+        let credentials = options.credentials();
         let addresses = Hosts::new(options, &home, &credentials).nodes(text, Some(&host.address));
         let nodes = Self::open(options, host, conf.nodes.into_iter().map(|node| node.name).zip(addresses).collect())?;
         Ok(Self { cluster: Some(conf.name), ..nodes })
@@ -93,7 +94,8 @@ impl Nodes {
         host: NodeConnection,
         addresses: Vec<(NodeName, String)>,
     ) -> std::result::Result<Self, CcsError> {
-        let (home, credentials) = (StateFolder::open()?, options.credentials());
+        let home = StateFolder::open()?;
+        let credentials = options.credentials();
         let all = addresses.into_iter().map(|(name, address)| {
             let remote = if address == host.address {
                 Ok(host.clone())
@@ -140,7 +142,8 @@ impl Nodes {
         let node = node.ok_or_else(|| Failure::NoSuch { what: "node", name: name.to_string() })?;
         let mut known = node.remote.lock().await;
         if known.0.as_ref().is_err_and(|fault| fault.is_silent) && known.1.elapsed() >= REOPEN_PAUSE {
-            let (address, credentials) = (node.address.clone(), self.credentials.clone());
+            let address = node.address.clone();
+            let credentials = self.credentials.clone();
             *known = (
                 unblocked(move || NodeConnection::open(&StateFolder::open()?, &address, &credentials)).await,
                 Instant::now(),
@@ -154,7 +157,8 @@ impl Nodes {
         let mut awaited = Vec::new();
         for node in &self.all {
             let Some(remote) = node.remote.try_lock().ok().and_then(|known| known.0.clone().ok()) else { continue };
-            let (copy, is_prompt) = (copy.clone(), Arc::clone(&node.is_prompt));
+            let copy = copy.clone();
+            let is_prompt = Arc::clone(&node.is_prompt);
             let sent = tokio::spawn(async move {
                 let kept = remote.ask(calls::KEEP_TASK, &copy).await.ok();
                 is_prompt.store(kept.is_some(), Ordering::Relaxed);
@@ -162,7 +166,8 @@ impl Nodes {
             });
             awaited.push((node, sent));
         }
-        let (deadline, mut kept) = (tokio::time::Instant::now() + COPY_WAIT, Vec::new());
+        let deadline = tokio::time::Instant::now() + COPY_WAIT;
+        let mut kept = Vec::new();
         // The program ends after its last copy.
         awaited.retain(|(node, _)| node.is_prompt.load(Ordering::Relaxed) || copy.progress != Progress::Running);
         for (node, sent) in awaited {
@@ -246,7 +251,8 @@ impl Cluster for Nodes {
 
     fn view(&self) -> BoxFuture<'_, View> {
         Box::pin(async {
-            let (status, now) = (self.status().await, clock::now());
+            let status = self.status().await;
+            let now = clock::now();
             let observation = match &status {
                 Ok(status) => Observation::Live(status),
                 Err(true) => Observation::Stopped { since: now },

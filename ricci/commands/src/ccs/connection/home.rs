@@ -73,7 +73,8 @@ impl StateFolder {
 
     /// Reads the certificate, or generates one on first use.
     pub(super) fn identity(&self) -> Result<Identity, CcsError> {
-        let (certificate_path, key_path) = (self.folder.join("cacert.pem"), self.folder.join("privkey.pem"));
+        let certificate_path = self.folder.join("cacert.pem");
+        let key_path = self.folder.join("privkey.pem");
         match (certificate_path.exists(), key_path.exists()) {
             (true, true) => {}
             // A key without a certificate means that the first use was interrupted: no node has seen the certificate.

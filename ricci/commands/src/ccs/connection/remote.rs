@@ -76,7 +76,9 @@ impl NodeConnection {
         let known = home.fingerprint(&address(host))?;
         let connect = |identity: &Identity, trust| -> Result<Self, CcsError> {
             let ricci = pool(identity, trust)?.ricci(host.into(), address(host));
-            let (host, address, debug) = (host.to_owned(), address(host), credentials.debug);
+            let address = address(host);
+            let host = host.to_owned();
+            let debug = credentials.debug;
             Ok(Self { host, address, ricci, is_implied: false, session_with: None, debug })
         };
         let root = || Root::here().ok().filter(|_| credentials.password.is_none() && credentials.token.is_none());

@@ -77,7 +77,8 @@ impl Root {
 
     /// `ricci` uses `identity`, and is pinned to `server`. Both sides prove the corosync key.
     pub(super) async fn log_in(&self, ricci: &Ricci, server: &Fingerprint) -> Result<(), LoginError> {
-        let (client, nonce) = (Fingerprint::of(&self.identity.certificate), uuid::Uuid::new_v4().to_string());
+        let client = Fingerprint::of(&self.identity.certificate);
+        let nonce = uuid::Uuid::new_v4().to_string();
         let _ticket = Ticket::create(&root_ticket::run_dir(), TicketPurpose::Login, &client, &nonce)
             .map_err(|error| LoginError::Refused(model::chain(&error)))?;
         let proof = peer_client::question(&self.key, LOGIN_TOPIC, server);

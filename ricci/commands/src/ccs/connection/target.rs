@@ -479,7 +479,8 @@ pub(in crate::ccs) fn origin() -> String {
 
 /// The errors of `text` that `before` does not have.
 fn new_errors(text: &str, before: &str) -> Vec<Finding> {
-    let (next, before) = (load(text), load(before));
+    let next = load(text);
+    let before = load(before);
     let mut findings = model::conf::check::check_new_tags(before.conf.as_ref(), &next);
     findings.extend(next.findings);
     drop_known_errors(&before.findings, &mut findings);

@@ -89,7 +89,8 @@ impl Hosts<'_> {
         to: &NodeConnection,
         status: Option<&ClusterStatus>,
     ) -> Result<(), CcsError> {
-        let (document, wanted) = (Document::parse(source.text).0, digest(source.text));
+        let document = Document::parse(source.text).0;
+        let wanted = digest(source.text);
         if let Some(from) = source.host.filter(|_| !sealed::references(&document).is_empty()) {
             Self::hand_on_secrets(from, to, source.text)?;
         }
@@ -146,7 +147,8 @@ fn refuse_outdated(
     let other = report.conf.filter(|conf| conf.digest != digest(source.text)).map(|conf| conf.version);
     let version = model::conf::load_view(source.text).map(|conf| conf.version).unwrap_or_default();
     let Some(why) = doubt(version, other, is_quorate, has_other_key) else { return Ok(()) };
-    let (own, to) = (&own.host, &to.host);
+    let own = &own.host;
+    let to = &to.host;
     Err(CcsError::new(format!(
         "nothing was copied: {to} {why}, so the files of this node may be outdated.\n\
          Name the node whose files count: ccs -h {to} --sync, or ccs -h {own} --sync"

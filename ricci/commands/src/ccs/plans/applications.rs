@@ -67,7 +67,8 @@ pub(super) fn grow_folder(options: &Options, host: NodeConnection, words: &[Stri
 
 pub(super) fn remove_folder(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let ([discard], nodes) = (take("rmfolder", rest, ["discard"])?, nodes(options, host)?);
+    let [discard] = take("rmfolder", rest, ["discard"])?;
+    let nodes = nodes(options, host)?;
     let removal = match discard {
         Some(typed) => block_on(RemoveFolder::discard(&nodes, name, &typed))?,
         None => block_on(RemoveFolder::plan(&nodes, name))?,
@@ -130,7 +131,8 @@ pub(in crate::ccs) fn add(options: &Options, host: NodeConnection, words: &[Stri
 pub(super) fn update(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
     let [images, project] = take("updateapp", rest, ["images", "project"])?.map(Option::unwrap_or_default);
-    let (source, nodes) = (ImageSource::parse(&images)?, nodes(options, host)?);
+    let source = ImageSource::parse(&images)?;
+    let nodes = nodes(options, host)?;
     let (review, update) =
         block_on(UpdateApplication::plan_project(&nodes, &ServiceName::parse(name), &project, source))?;
     carry_out(options, &nodes, (review, Some(update)))
@@ -148,6 +150,7 @@ pub(in crate::ccs) fn remove(options: &Options, host: NodeConnection, words: &[S
     let [project] = take("rmapp", rest, ["project"])?;
     // An unset variable of a script must not select all projects.
     project.iter().try_for_each(|project| require(&[("project", project)]))?;
-    let (project, nodes) = (project.unwrap_or_default(), nodes(options, host)?);
+    let project = project.unwrap_or_default();
+    let nodes = nodes(options, host)?;
     carry_out(options, &nodes, block_on(RemoveApplication::plan(&nodes, &ServiceName::parse(name), &project))?)
 }

@@ -90,7 +90,8 @@ fn entries(command: &str, words: &[String]) -> Result<BackupEntries, CcsError> {
 
 pub(in crate::ccs) fn set(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let (entries, nodes) = (entries("setbackup", rest)?, Nodes::of_host(options, host)?.without_draft()?);
+    let entries = entries("setbackup", rest)?;
+    let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, plan) = block_on(BackUp::plan(&nodes, &ServiceName::parse(name), &entries))?;
     announce(&review)?;
     match plan {
@@ -115,10 +116,8 @@ pub(in crate::ccs) fn restore(options: &Options, host: NodeConnection, words: &[
     let (own, rest): (Vec<String>, Vec<String>) = rest.iter().cloned().partition(is_own);
     let [time, node, clone, stay] =
         take(command, &own, ["time", "node", "clone", "stay"])?.map(Option::unwrap_or_default);
-    let (entries, is_test) = (
-        RestoreEntries { time, node, stay, clone: is_on("clone", &clone)?, backup: entries(command, &rest)? },
-        command == "testrestore",
-    );
+    let entries = RestoreEntries { time, node, stay, clone: is_on("clone", &clone)?, backup: entries(command, &rest)? };
+    let is_test = command == "testrestore";
     let nodes = Nodes::of_host(options, host)?;
     let nodes = if is_test { nodes } else { nodes.without_draft()? };
     start_restore(options, &nodes, &ServiceName::parse(name), &entries, is_test)
@@ -147,12 +146,14 @@ pub(in crate::ccs) fn start_restore(
 /// Reads the repository itself, so it also works while the database is down.
 pub(in crate::ccs) fn list(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let (entries, nodes) = (entries("lsbackups", rest)?, Nodes::of_host(options, host)?);
+    let entries = entries("lsbackups", rest)?;
+    let nodes = Nodes::of_host(options, host)?;
     let conf =
         load_view(&block_on(nodes.conf())?).ok_or_else(|| CcsError::new("correct the errors in cluster.conf first"))?;
     let (service, database) = backups::find(&conf, &ServiceName::parse(name))?;
     let setup = entries.parse(database, 0)?;
-    let (query, mut failure) = (RepositoryQuery { only_reads: true, ..setup.query(entries.secrets()) }, String::new());
+    let query = RepositoryQuery { only_reads: true, ..setup.query(entries.secrets()) };
+    let mut failure = String::new();
     for node in conf.copy_nodes(service).map(|node| &node.name) {
         let report = block_on(async { Ok::<_, Failure>(inspect(&nodes, std::slice::from_ref(node), &query).await) })?;
         let facts = report.into_iter().next().map(|report| report.facts.map_err(|why| why.to_string()));
@@ -176,7 +177,8 @@ fn listing(repository: &str, catalog: &backups::Catalog) -> String {
     json::extend("damaged", &catalog.damaged);
     let mut text = format!("Repository: {repository}\nCan be restored: {}\n", state_text::periods(&catalog.periods));
     for backup in &catalog.backups {
-        let (kind, size) = (if backup.is_full { "full" } else { "differential" }, bytes_text(backup.size_bytes));
+        let kind = if backup.is_full { "full" } else { "differential" };
+        let size = bytes_text(backup.size_bytes);
         let damage = if catalog.damaged.contains(&backup.label) {
             "  damaged"
         } else if backup.has_page_errors {

@@ -239,7 +239,8 @@ fn admit_and_start(options: &Options, nodes: &Nodes, plan: Plan) -> Result<Strin
 fn maintain(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let (switches, rest): (Vec<String>, Vec<String>) = words.iter().cloned().partition(|word| !word.contains('='));
     let has = |name: &str| switches.iter().any(|word| word.eq_ignore_ascii_case(name));
-    let (update, reboot) = (has("update"), has("reboot"));
+    let update = has("update");
+    let reboot = has("reboot");
     if switches.is_empty() || switches.len() != usize::from(update) + usize::from(reboot) {
         return Err(CcsError::usage("--rollingmaintenance requires update, reboot, or both"));
     }
@@ -263,7 +264,8 @@ fn test_fencing(options: &Options, host: NodeConnection, words: &[String]) -> Re
         [listed, word] if word.eq_ignore_ascii_case("powercycle") => (listed, Depth::EveryMethod),
         _ => return Err(options.misused()),
     };
-    let (nodes, mut names) = (Nodes::of_host(options, host)?, Vec::new());
+    let nodes = Nodes::of_host(options, host)?;
+    let mut names = Vec::new();
     for name in listed.split(',').map(|name| NodeName::from(name.trim())) {
         if !nodes.names().contains(&name) {
             return Err(CcsError::new(format!("there is no node {name}")));

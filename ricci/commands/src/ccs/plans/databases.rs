@@ -55,7 +55,8 @@ impl SourceConf {
 pub(in crate::ccs) fn edit(command: &str, options: &Options) -> Result<String, CcsError> {
     let mut target = crate::ccs::target(options)?;
     let read = SourceConf::of(&mut target)?;
-    let (document, conf) = (&read.document, &read.conf);
+    let document = &read.document;
+    let conf = &read.conf;
     let Some((name, rest)) = options.words.split_first() else {
         return Err(CcsError::usage(format!("invalid use of --{command}")));
     };
@@ -108,7 +109,8 @@ pub(in crate::ccs) fn edit(command: &str, options: &Options) -> Result<String, C
 /// A secret never changes, so the database and its client checks get a new one.
 pub(super) fn set_password(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name] = words else { return Err(options.misused()) };
-    let (nodes, mut target) = (Nodes::of_host(options, host.clone())?.without_draft()?, Target::Host(host));
+    let nodes = Nodes::of_host(options, host.clone())?.without_draft()?;
+    let mut target = Target::Host(host);
     let mut read = SourceConf::of(&mut target)?;
     let (_, database, _) = edits::find(&read.conf, &ServiceName::parse(name))?;
     let former = database.attribute("user_password").filter(|it| sealed::referred(it).is_some());
@@ -119,7 +121,8 @@ pub(super) fn set_password(options: &Options, host: NodeConnection, words: &[Str
     if !sealed::is_value(&value) {
         return Err(CcsError::new("the password must be one line that is not empty"));
     }
-    let (secret, body) = (format!("{}.password.{:08x}", database.name, nodes.random() >> 96), Secret { value });
+    let secret = format!("{}.password.{:08x}", database.name, nodes.random() >> 96);
+    let body = Secret { value };
     for node in nodes.names() {
         block_on((&nodes as &dyn Cluster).call(&node, calls::PUT_SECRET.of(&secret), &body))?;
     }

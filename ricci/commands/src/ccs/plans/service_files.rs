@@ -29,7 +29,8 @@ pub(in crate::ccs) fn sync(options: &Options, host: NodeConnection, words: &[Str
 
 pub(in crate::ccs) fn list(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name] = words else { return Err(options.misused()) };
-    let (nodes, service) = (Nodes::of_host(options, host)?, ServiceName::parse(name));
+    let nodes = Nodes::of_host(options, host)?;
+    let service = ServiceName::parse(name);
     let conf = model::conf::load_view(&block_on(nodes.conf())?).filter(|conf| conf.service(&service).is_some());
     let conf = conf.ok_or_else(|| CcsError::new(format!("there is no service {name}")))?;
     let found = block_on(async { Ok(versions(&nodes, &conf, &service).await) })?;

@@ -56,7 +56,8 @@ fn targets(host: &NodeConnection, portal: &str) -> Result<String, CcsError> {
 fn render(nodes: &[NodeFacts], conf: &Conf) -> String {
     let mut text = String::new();
     for node in nodes {
-        let (found, error) = (node.storage.as_ref().ok(), node.storage.as_ref().err().map(ToString::to_string));
+        let found = node.storage.as_ref().ok();
+        let error = node.storage.as_ref().err().map(ToString::to_string);
         json::extend("items", [serde_json::json!({"node": node.name, "storage": found, "error": error})]);
         let storage = match &node.storage {
             Ok(storage) => storage,
@@ -76,7 +77,8 @@ fn render(nodes: &[NodeFacts], conf: &Conf) -> String {
         for group in &storage.groups {
             for volume in &group.volumes {
                 let active = if volume.active { ", active" } else { "" };
-                let (size, free) = (size_text(volume.size_bytes), size_text(group.free_bytes));
+                let size = size_text(volume.size_bytes);
+                let free = size_text(group.free_bytes);
                 let _ = writeln!(text, "  volume: {}/{}, {size}, {free} free{active}", group.name, volume.name);
             }
         }

@@ -98,7 +98,9 @@ fn from_keepalived(options: &Options, host: NodeConnection) -> Result<String, Cc
         // As with --sync and --startall: the cluster of the file, without its services.
         block_on(plan.check_fencing(&nodes))?;
         wanted.remove(rm);
-        let (home, credentials, text) = (StateFolder::open()?, options.credentials(), wanted.print());
+        let home = StateFolder::open()?;
+        let credentials = options.credentials();
+        let text = wanted.print();
         let hosts = Hosts::new(options, &home, &credentials);
         hosts.sync_text(&text)?;
         print(&hosts.operate_all(&text, &nodes.host.address, HostOperationKind::Start, false)?);

@@ -201,7 +201,8 @@ fn choose_path(target: &Path, archive: &ClusterArchive) -> Result<PathBuf, CcsEr
     }
     let is_replaceable = || path.is_file() && read_archive(&path).is_ok_and(|it| it.cluster == archive.cluster);
     if path.symlink_metadata().is_ok() && !is_replaceable() {
-        let (path, name) = (path.display(), &archive.cluster);
+        let path = path.display();
+        let name = &archive.cluster;
         return Err(CcsError::new(format!("{path} exists, and is not an archive of {name}; choose another name")));
     }
     Ok(path)

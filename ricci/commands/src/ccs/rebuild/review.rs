@@ -140,7 +140,8 @@ impl Review {
 
 /// Why a node is neither fresh nor a part of this rebuild. `id`: that of its unfinished rebuild.
 fn occupation(node: &Node, report: &NodeReport, id: Option<&str>, source: &RebuildSource) -> Option<String> {
-    let (node, name) = (&node.name, &source.conf.name);
+    let node = &node.name;
+    let name = &source.conf.name;
     let is_fresh = report.conf.is_none() && !report.rgmanager.running;
     match id {
         _ if is_fresh => None,

@@ -62,7 +62,8 @@ impl RebuildSource {
         let text = replacement.map_or_else(|| archive.conf.clone(), |text| data_id::keep(&archive.conf, text));
         let conf = accept(&text)?;
         if conf.name != archive.cluster {
-            let (other, own) = (&conf.name, &archive.cluster);
+            let other = &conf.name;
+            let own = &archive.cluster;
             return Err(CcsError::new(format!("cluster.conf is of the cluster {other}, but the archive is of {own}")));
         }
         let text = with_data_ids(&text, &conf, archive.created.0).unwrap_or(text);

@@ -154,7 +154,8 @@ fn agent_name(typed: &str) -> String {
 pub(super) fn unlisted_agent(words: &[String]) -> Option<(String, String)> {
     let pairs = words.iter().filter_map(|word| word.split_once('='));
     let given = Attributes::from_iter(pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.to_owned())));
-    let (node, agent) = (*list("nodes", given.get("nodes")?).ok()?.first()?, agent_name(given.get("agent")?));
+    let node = *list("nodes", given.get("nodes")?).ok()?.first()?;
+    let agent = agent_name(given.get("agent")?);
     let is_listed = |key: &String| OWN_OPTIONS.contains(&key.as_str()) || is_known_argument(key);
     (fence_target(&agent).is_none() || !given.keys().all(is_listed)).then(|| (node.to_owned(), agent))
 }
@@ -174,7 +175,8 @@ fn devices(
         )));
     };
     add_defaults(&agent, &mut login);
-    let (addresses, plugs) = (login.remove("ip"), login.remove("plug"));
+    let addresses = login.remove("ip");
+    let plugs = login.remove("plug");
     if !has_plugs {
         if plugs.is_some() {
             return Err(CcsError::usage(format!("{agent} has no plug=; each node has a board with its own ip=")));

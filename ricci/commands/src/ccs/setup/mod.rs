@@ -99,7 +99,8 @@ fn carry_out(options: &Options, wanted: &ClusterSpec, review: &Review) -> Result
 fn summary(wanted: &ClusterSpec, Review { nodes, machines, .. }: &Review) -> Result<String, CcsError> {
     let conf = check_edits(&block_on(nodes.conf())?, &[])?;
     let view = block_on(async { Ok(nodes.view().await) })?;
-    let (ccs, mut missing) = (format!("ccs -h {}", nodes.host.host), Vec::new());
+    let ccs = format!("ccs -h {}", nodes.host.host);
+    let mut missing = Vec::new();
     let without_fencing = wanted.without_fencing || conf.is_set_up_without_fencing();
     if conf.nodes.len() == 1 {
         missing.push(format!("A second node. Add it with: {ccs} --addnode NODE"));

@@ -151,7 +151,8 @@ pub(in crate::ccs) fn connect(
     name: &str,
     nodes: &[NodeName],
 ) -> Result<Vec<(NodeConnection, NodeReport)>, CcsError> {
-    let (mut found, mut problems) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut problems = Vec::new();
     for node in nodes {
         match NodeConnection::of(options, node.as_str())
             .and_then(|remote| Ok((remote.fetch(calls::NODE, &())?, remote)))

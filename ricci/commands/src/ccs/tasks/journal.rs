@@ -219,8 +219,11 @@ impl Task for Journal<'_> {
     fn set_step<'a>(&'a self, step: &'a StepRecord, state: StepState, text: &'a Text) -> BoxFuture<'a, Result<()>> {
         let result = self.write(|saved| {
             let Some((own, result)) = saved.step_mut(step) else { return };
-            let (begins, now) = (state == StepState::Running, Some(clock::now()));
-            (own.state, own.has_begun, result.text) = (state, own.has_begun || begins, text.clone());
+            let begins = state == StepState::Running;
+            let now = Some(clock::now());
+            own.state = state;
+            own.has_begun = own.has_begun || begins;
+            result.text = text.clone();
             (result.started, result.ended) = if begins { (now, None) } else { (result.started, now) };
         });
         if state == StepState::Done {
@@ -279,7 +282,8 @@ impl Task for Journal<'_> {
             let (source, mut target) = unblocked(move || target.read().map(|source| (source, target))).await?;
             let next = edit(&source.text)?;
             let version = load_view(&next).map(|conf| conf.version).unwrap_or_default();
-            let (terms, backs_up) = (self.terms, self.backs_up);
+            let terms = self.terms;
+            let backs_up = self.backs_up;
             let written = unblocked(move || {
                 if backs_up {
                     target.back_up()?;
@@ -312,7 +316,8 @@ impl Task for Journal<'_> {
 
     fn request<'a>(&'a self, word: &'a str) -> BoxFuture<'a, Result<RequestState>> {
         Box::pin(async move {
-            let (state, reporter) = (self.state_of(word), self.nodes.reporter_first().into_iter().next());
+            let state = self.state_of(word);
+            let reporter = self.nodes.reporter_first().into_iter().next();
             let (RequestState::Accepted, Some(node)) = (&state, reporter) else { return Ok(state) };
             // ricci responds only when the request has ended.
             let call = calls::OUTCOME.of(self.request_id(word).as_str()).optional().client_timeout_s(2);

@@ -24,7 +24,8 @@ pub(super) async fn name_long_steps(task: &dyn Task) -> Infallible {
         for (index, step) in steps.iter().enumerate().filter(|(_, step)| step.state == StepState::Running) {
             let seconds = *running_s.entry(index).and_modify(|seconds| *seconds += 1).or_insert(1);
             if is_due(seconds) {
-                let (label, place) = (wording::label(step), wording::place(step));
+                let label = wording::label(step);
+                let place = wording::place(step);
                 complain(&format!("ccs: step {} of {}, for {seconds} s: {label}{place}", index + 1, steps.len()));
             }
         }

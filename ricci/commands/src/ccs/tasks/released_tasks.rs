@@ -13,8 +13,8 @@ fn tasks_of_each_release_are_read_whole() {
     let text = ["0.4.0", "d291225a", "53b4085d"].map(read).concat();
     assert!(text.lines().count() > 25);
     for line in text.lines() {
-        let (before, saved): (Value, SavedTask) =
-            (serde_json::from_str(line).unwrap(), serde_json::from_str(line).expect(line));
+        let before: Value = serde_json::from_str(line).unwrap();
+        let saved: SavedTask = serde_json::from_str(line).expect(line);
         kept_json::assert_kept(&before, &serde_json::to_value(&saved).unwrap());
         for step in serde_json::from_value::<Vec<StepRecord>>(before["steps"].clone()).unwrap() {
             assert!(saved.plan.procedure().terms(&step).is_ok(), "{} of {line}", step.name);

@@ -102,7 +102,8 @@ pub(in crate::ccs) fn cancel(options: &Options, host: NodeConnection, words: &[S
         runtime()?.block_on(found.nodes.keep_task(&TaskCopy { progress: Progress::Stopping, ..copy }));
         return Ok(text);
     }
-    let (plan, nodes) = (found.saved.plan.clone(), &found.nodes);
+    let plan = found.saved.plan.clone();
+    let nodes = &found.nodes;
     let journal = Journal::new(file?, found.saved, nodes, options, None);
     block_on(journal.share(Progress::Running))?;
     let undone = block_on(undo(&plan, nodes, &journal));
@@ -200,8 +201,8 @@ fn run_here(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<Option<
     if matches!(end, Some(Ok(RunOutcome::Stopped))) {
         return Ok(None);
     }
-    let (is_interrupted, mut undone) =
-        (!matches!(end, Some(Ok(RunOutcome::Done | RunOutcome::Failed(_)) | Err(_))), Ok(()));
+    let is_interrupted = !matches!(end, Some(Ok(RunOutcome::Done | RunOutcome::Failed(_)) | Err(_)));
+    let mut undone = Ok(());
     if is_interrupted {
         undone = runtime()?.block_on(undo(plan, nodes, journal));
     }
@@ -226,7 +227,8 @@ fn run_here(plan: &Plan, nodes: &Nodes, journal: &Journal<'_>) -> Result<Option<
         }
         Some(Ok(RunOutcome::Failed(failures))) => {
             let lines = failures.iter().map(|(step, error)| {
-                let (label, place) = (wording::label(step), wording::place(step));
+                let label = wording::label(step);
+                let place = wording::place(step);
                 wording::titled(&format!("\"{label}\" failed{place}"), &wording::failure(error))
             });
             lines.collect()

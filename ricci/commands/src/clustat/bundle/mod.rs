@@ -69,7 +69,8 @@ fn write(order: &BundleOptions) -> Result<(PathBuf, Vec<String>), String> {
 }
 
 async fn collect(places: &NodePaths, period: Period, at_us: u64) -> Bundle {
-    let (facts, key) = (Box::pin(gather(places, None)).await, places.corosync_key().await);
+    let facts = Box::pin(gather(places, None)).await;
+    let key = places.corosync_key().await;
     let own = facts.local.name();
     let mut asked = Vec::new();
     for other in facts.local.addresses.iter().filter(|other| other.node != own) {

@@ -32,7 +32,8 @@ pub async fn collect(places: &NodePaths, period: Period) -> BundlePart {
         }
     };
     let selection = local.selection(&LogQuery { period, lines: LINES_MAX, ..LogQuery::default() });
-    let (socket, corosync_conf) = (places.socket.clone(), places.corosync_dir.join("corosync.conf"));
+    let socket = places.socket.clone();
+    let corosync_conf = places.corosync_dir.join("corosync.conf");
     let (log, (mut facts, _), events, corosync_conf, runtime) = tokio::join!(
         logs::read(selection, JOURNAL_LIMIT),
         Box::pin(examine(places)),
@@ -40,7 +41,8 @@ pub async fn collect(places: &NodePaths, period: Period) -> BundlePart {
         limited(move || std::fs::read_to_string(corosync_conf).map_err(|error| error.to_string())),
         corosync_runtime(),
     );
-    let (mut part, mask) = (BundlePart::default(), &local.mask);
+    let mut part = BundlePart::default();
+    let mask = &local.mask;
     match local.masked_conf() {
         Some(text) => part.files.push(BundleFile::new("cluster.conf", text)),
         None => part.missing.push(format!("cluster.conf: {} does not exist", places.conf.display())),

@@ -87,7 +87,8 @@ pub async fn gather(places: &NodePaths, service: Option<&ServiceName>) -> Facts 
 
 /// The facts of this node.
 pub(super) async fn examine(places: &NodePaths) -> (NodeFacts, Option<Conf>) {
-    let (here, socket) = (places.clone(), places.socket.clone());
+    let here = places.clone();
+    let socket = places.socket.clone();
     let (files, status, (ring, in_use), units, other_manager, (firewall, accepted), unwritable) = tokio::join!(
         within(move || files::read(&here)),
         within(move || ask_status(&socket)),

@@ -44,7 +44,8 @@ pub async fn answer(
 
 /// Asks all other nodes at once.
 pub(super) async fn ask_all(places: &NodePaths, local: &NodeFacts) -> Vec<(NodeName, Peer)> {
-    let (own, key) = (local.name(), places.corosync_key().await);
+    let own = local.name();
+    let key = places.corosync_key().await;
     let mut asked = Vec::new();
     for other in local.addresses.iter().filter(|other| other.node != own) {
         let is_reached =

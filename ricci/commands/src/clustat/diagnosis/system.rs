@@ -87,7 +87,8 @@ pub(super) async fn firewall(places: &NodePaths) -> (Option<Firewall>, Vec<Range
 fn accepted_ports(ruleset: &Value, iptables: &str) -> Vec<RangeInclusive<u16>> {
     let port = |value: &Value| u16::try_from(value.as_u64()?).ok();
     let of_statement = |statement: &Value| {
-        let (left, right) = (&statement["match"]["left"]["payload"], &statement["match"]["right"]);
+        let left = &statement["match"]["left"]["payload"];
+        let right = &statement["match"]["right"];
         let (first, last) = right.get("range").map_or((right, right), |range| (&range[0], &range[1]));
         (left["protocol"] == "udp" && left["field"] == "dport").then_some(port(first)?..=port(last)?)
     };

@@ -52,7 +52,9 @@ fn contradict(node: &Node, attempt: &mut FenceAttempt) {
         }
         _ => return,
     };
-    (run.code, run.output, attempt.succeeded) = (Some(1), why, false);
+    run.code = Some(1);
+    run.output = why;
+    attempt.succeeded = false;
 }
 
 /// The status of the cluster must show a failure or a repair as soon as this command has.

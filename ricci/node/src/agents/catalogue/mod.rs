@@ -119,7 +119,8 @@ impl Catalogue {
             return Ok(ValidateAgentResponse { complaints, said: None });
         }
         let path = self.path(AgentClass::Resource, name)?;
-        let (secrets, given) = (self.inner.secrets.clone(), parameters.to_vec());
+        let secrets = self.inner.secrets.clone();
+        let given = parameters.to_vec();
         let parameters = atomic_files::off_loop(move || secrets.resolve(&given)).await?;
         let _place = self.inner.place().await?;
         let said = query::validate(&self.inner.folders.ocf_root, name, &path, &parameters).await?;

@@ -132,7 +132,8 @@ impl Cmap {
     }
 
     fn read(&self, key: &CStr, mut len: usize) -> Result<Option<Value>, CallError> {
-        let (mut bytes, mut kind) = (vec![0_u8; len], 0);
+        let mut bytes = vec![0_u8; len];
+        let mut kind = 0;
         // SAFETY: the buffer has `len` bytes and that length is passed to the library; a longer value is refused with
         // "invalid parameter" instead of being written past the end.
         let get = || unsafe {
@@ -161,7 +162,8 @@ impl Cmap {
         let mut keys = Vec::new();
         let result = loop {
             let mut name: [c_char; raw::CMAP_KEYNAME_MAXLEN + 1] = [0; raw::CMAP_KEYNAME_MAXLEN + 1];
-            let (mut len, mut kind) = (0, 0);
+            let mut len = 0;
+            let mut kind = 0;
             // SAFETY: the buffer holds the longest key and its NUL terminator, as the header requires.
             let next =
                 || unsafe { raw::cmap_iter_next(self.handle, iter, name.as_mut_ptr(), &raw mut len, &raw mut kind) };

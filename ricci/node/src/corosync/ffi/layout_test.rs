@@ -151,7 +151,8 @@ fn our_declarations_agree_with_the_installed_headers() {
     source.push_str("return 0; }\n");
 
     let folder = tempfile::tempdir().unwrap();
-    let (c_file, program) = (folder.path().join("layout.c"), folder.path().join("layout"));
+    let c_file = folder.path().join("layout.c");
+    let program = folder.path().join("layout");
     std::fs::write(&c_file, source).unwrap();
     let compiled = Command::new("cc").arg("-o").arg(&program).arg(&c_file).output().unwrap();
     assert!(compiled.status.success(), "{}", String::from_utf8_lossy(&compiled.stderr));

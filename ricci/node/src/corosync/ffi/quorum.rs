@@ -25,7 +25,8 @@ impl Quorum {
     pub(in crate::corosync) fn open() -> Result<Self, CallError> {
         let queue = Box::new(Queue::default());
         let mut callbacks = raw::QuorumCallbacks { notify: on_notify };
-        let (mut handle, mut kind) = (0, 0);
+        let mut handle = 0;
+        let mut kind = 0;
         // SAFETY: all pointers are valid for the call and the callbacks are copied by the library.
         let code = CONNECTIONS
             .change(|| unsafe { raw::quorum_initialize(&raw mut handle, &raw mut callbacks, &raw mut kind) });

@@ -41,7 +41,9 @@ impl Layout {
     }
 
     fn find_below(root: &Path, name: &'static str, directory: Option<&Path>) -> Option<Self> {
-        root.join(format!("usr/bin/{name}-server")).exists().then_some(())?;
+        if !root.join(format!("usr/bin/{name}-server")).exists() {
+            return None;
+        }
         let read = |path: &str| {
             let bytes = std::fs::read(root.join(path.trim_start_matches('/'))).ok()?;
             Some(String::from_utf8_lossy(&bytes).into_owned())

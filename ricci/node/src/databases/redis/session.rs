@@ -28,7 +28,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
         }
         self.stream.write_all(request.as_bytes()).await?;
         let mut answers = (&mut self.stream).take(ANSWER_BYTES_MAX);
-        let (mut values, mut missing) = (Vec::new(), commands.len() as u64);
+        let mut values = Vec::new();
+        let mut missing = commands.len() as u64;
         let incomplete = || io::Error::other("the server closed the connection or sent an invalid answer");
         while missing > 0 {
             missing -= 1;

@@ -127,8 +127,10 @@ impl Api {
 
     /// `line`: the method and the path.
     async fn send(&self, line: String, header: &str, body: &str) -> Result<Value, Sentence> {
-        let (address, length) = (&self.address, body.len());
-        let (line, header) = (line.replace(char::is_control, ""), header.replace(char::is_control, ""));
+        let address = &self.address;
+        let length = body.len();
+        let line = line.replace(char::is_control, "");
+        let header = header.replace(char::is_control, "");
         let request = format!(
             "{line} HTTP/1.1\r\nHost: {address}\r\n{header}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
         );
@@ -156,9 +158,11 @@ impl Api {
         let login = self.send("POST /api2/json/access/ticket".to_owned(), FORM, &form).await?;
         let cookie = format!("Cookie: PVEAuthCookie={}", text(&login["data"]["ticket"]));
         let get = |path: &str| self.send(format!("GET /api2/json/{path}"), &cookie, "");
-        let (hosts, rights) = (get("nodes").await?, get("access/permissions").await.unwrap_or_default());
+        let hosts = get("nodes").await?;
+        let rights = get("access/permissions").await.unwrap_or_default();
         let hosts = items(&hosts["data"]).filter(|host| host["status"] != "offline").map(|host| text(&host["node"]));
-        let (hosts, mut guests) = (Vec::from_iter(hosts), Vec::new());
+        let hosts = Vec::from_iter(hosts);
+        let mut guests = Vec::new();
         for host in hosts {
             let list = get(&format!("nodes/{}/{}", encode(&host), encode(kind))).await;
             // A dead host can also be listed as online or unknown.

@@ -97,7 +97,8 @@ impl Driver {
     }
 
     pub(super) fn take_run(&mut self, finished: RunResult) {
-        let (runs, now) = (&mut self.evidence.ledger.failed_runs, self.clock.now());
+        let runs = &mut self.evidence.ledger.failed_runs;
+        let now = self.clock.now();
         // A taken address says nothing about this node. After a split, its holder can be the other node.
         let was_attempted = (finished.code.is_some() || finished.timed_out) && !finished.is_address_taken;
         if finished.operation == engine::Operation::Start && was_attempted {

@@ -148,7 +148,8 @@ impl Driver {
             }
             Forecast::Survival(query, reply) => {
                 // Hundreds of predictions would stall the loop, so a thread makes them with a copy of the engine.
-                let (engine, searches) = (self.engine.clone(), Arc::clone(&self.clients.searches));
+                let engine = self.engine.clone();
+                let searches = Arc::clone(&self.clients.searches);
                 let status = self.clients.feed.status();
                 let silent = self.evidence.ledger.silent_methods();
                 let search = move || {

@@ -196,7 +196,8 @@ impl Driver {
 
     /// What the agents and the network say about a new configuration.
     fn ask_outside(&self, text: String) -> impl Future<Output = Vec<Finding>> + use<> {
-        let (present, places) = (self.conf.text.clone(), self.options.places.clone());
+        let present = self.conf.text.clone();
+        let places = self.options.places.clone();
         async move {
             let present = present.as_ref().map(|conf| conf.text.as_str());
             let taken = async {
@@ -237,7 +238,9 @@ impl Driver {
         despite_agents: bool,
         reply: oneshot::Sender<PutConfResult>,
     ) {
-        let (done, ring_seq, asked) = (self.beside.clone(), self.connection.ring_seq(), self.ask_outside(text.clone()));
+        let done = self.beside.clone();
+        let ring_seq = self.connection.ring_seq();
+        let asked = self.ask_outside(text.clone());
         self.tasks.spawn(async move {
             let findings = asked.await;
             // The engine refuses a change that costs quorum, and a quorum device can lose its vote without an event.

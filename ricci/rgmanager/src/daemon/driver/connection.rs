@@ -134,7 +134,8 @@ impl Driver {
             }
             corosync::Event::QuorumChanged { ring_seq, quorate, ref members } => {
                 let members = members.clone();
-                (self.connection.quorum, self.connection.votes) = (Some(event), None);
+                self.connection.quorum = Some(event);
+                self.connection.votes = None;
                 self.happen(Event::QuorumChanged { ring_seq, quorate, votes: None, votes_expected: None, members });
                 self.ask_votes();
                 self.retry_qdevice();
@@ -182,8 +183,10 @@ impl Driver {
             return;
         }
         self.connection.votes = Some((votes, votes_expected));
-        let (quorate, members) = (*quorate, members.clone());
-        let (votes, votes_expected) = (Some(votes), Some(votes_expected));
+        let quorate = *quorate;
+        let members = members.clone();
+        let votes = Some(votes);
+        let votes_expected = Some(votes_expected);
         self.happen(Event::QuorumChanged { ring_seq, quorate, votes, votes_expected, members });
     }
 
@@ -224,7 +227,8 @@ impl Driver {
 pub(super) async fn count_votes(ring_seq: u64, done: mpsc::Sender<BackgroundResult>) {
     match query::votes(COROSYNC_DEADLINE).await {
         Ok(counted) => {
-            let (votes, votes_expected) = (counted.votes_total, counted.votes_expected);
+            let votes = counted.votes_total;
+            let votes_expected = counted.votes_expected;
             let _ = done.send(BackgroundResult::Votes { ring_seq, votes, votes_expected }).await;
         }
         Err(error) => tracing::debug!("cannot query the votes: {}", model::chain(&error)),

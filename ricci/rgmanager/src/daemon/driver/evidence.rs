@@ -153,7 +153,8 @@ async fn listen(driver: mpsc::Sender<BackgroundResult>) -> Option<()> {
 
 impl Driver {
     pub(super) fn start_evidence(&mut self) {
-        (self.evidence.due, self.evidence.predict_after) = (Some(Instant::now()), Some(Instant::now()));
+        self.evidence.due = Some(Instant::now());
+        self.evidence.predict_after = Some(Instant::now());
         self.evidence.served = LastServedTimes::load(&self.options.paths.intents.with_file_name(last_served::FILE));
         self.keep_failed_runs();
         let driver = self.beside.clone();
@@ -172,7 +173,8 @@ impl Driver {
         let mut unsaved = saved_runs.subscribe();
         self.tasks.spawn(async move {
             while unsaved.changed().await.is_ok() {
-                let (path, bytes) = (path.clone(), unsaved.borrow_and_update().clone());
+                let path = path.clone();
+                let bytes = unsaved.borrow_and_update().clone();
                 if let Err(error) =
                     machine::atomic_files::off_loop(move || machine::atomic_files::write_atomic(&path, &bytes, 0o600))
                         .await
@@ -216,7 +218,8 @@ impl Driver {
     }
 
     pub(super) fn collect_evidence(&mut self) {
-        let (now, me) = (Instant::now(), self.own_name());
+        let now = Instant::now();
+        let me = self.own_name();
         self.evidence.due = Some(now + LOOK_EVERY);
         self.release_held();
         self.update_task_marks();
@@ -230,7 +233,8 @@ impl Driver {
         let of_trials = self.evidence.has_new_trials.then(|| self.clients.gathering * GATHERING_OF_TRIALS);
         let period = of_trials.unwrap_or(period).min(period);
         if std::mem::take(&mut self.evidence.has_news) || self.evidence.refreshed.is_none_or(|at| now >= at + period) {
-            (self.evidence.refreshed, self.evidence.has_new_trials) = (Some(now), false);
+            self.evidence.refreshed = Some(now);
+            self.evidence.has_new_trials = false;
             self.status_changes();
         }
         self.predict_failovers(now);
@@ -248,7 +252,9 @@ impl Driver {
             return;
         }
         self.evidence.is_stale = false;
-        let (engine, at, done) = (self.engine.clone(), self.clock.now(), self.beside.clone());
+        let engine = self.engine.clone();
+        let at = self.clock.now();
+        let done = self.beside.clone();
         let silent = self.evidence.ledger.silent_methods();
         self.tasks.spawn(async move {
             let predict = move || (engine.outlooks(at, &silent), silent);
@@ -278,9 +284,13 @@ impl Driver {
         let is_due =
             self.evidence.gathered.is_none_or(|at| now >= at + period) && self.evidence.calm_after <= Some(now);
         let is_own_system = || self.options.root == std::path::Path::new("/") && systemd::is_running();
-        (is_due && self.is_undisturbed() && is_own_system()).then_some(())?;
+        if !is_due || !self.is_undisturbed() || !is_own_system() {
+            return None;
+        }
         self.evidence.gathered = Some(now);
-        let (conf, me, done) = (self.evidence.conf.clone()?, self.replication.me, self.beside.clone());
+        let conf = self.evidence.conf.clone()?;
+        let me = self.replication.me;
+        let done = self.beside.clone();
         self.tasks.spawn(async move {
             let Some(node) = conf.node_by_id(me) else { return };
             let facts = Box::new(Box::pin(hazards::gather(&conf, node, None)).await);
@@ -290,7 +300,8 @@ impl Driver {
     }
 
     pub(super) fn share_fence_answers(&mut self) {
-        let (fencing, me) = (self.fence_evidence(), self.own_name());
+        let fencing = self.fence_evidence();
+        let me = self.own_name();
         if self.evidence.ledger.members.entry(me).or_default().fencing != fencing {
             self.share(Message::Fencing(fencing));
         }
@@ -313,22 +324,31 @@ impl Driver {
     }
 
     fn begin_trial(&mut self) -> Option<()> {
-        (self.evidence.running.is_none() && self.is_undisturbed()).then_some(())?;
-        let (status, me, at) = (self.clients.feed.status(), self.own_name(), self.clock.now());
+        if self.evidence.running.is_some() || !self.is_undisturbed() {
+            return None;
+        }
+        let status = self.clients.feed.status();
+        let me = self.own_name();
+        let at = self.clock.now();
         let Evidence { ledger, asked, calm_after, conf, running, served, queue, .. } = &mut self.evidence;
         let is_started = |name: &&ServiceName| status.service(name).is_some_and(|it| it.state == ServiceState::Started);
         let first = asked.keys().find(is_started).cloned();
         let (name, answers) = first.and_then(|name| asked.remove_entry(&name)).or_else(|| {
-            calm_after.is_none_or(|after| Instant::now() >= after).then_some(())?;
+            if calm_after.is_some_and(|after| Instant::now() < after) {
+                return None;
+            }
             Some((ledger.next_due(queue, &status, &me, at)?, Vec::new()))
         })?;
-        let (conf, shown) = (conf.clone()?, status.service(&name)?);
+        let conf = conf.clone()?;
+        let shown = status.service(&name)?;
         let last = ledger
             .members
             .get(&me)
             .and_then(|own| own.trials.get(&name))
             .map(|(it, _)| TrialReport { at, ..it.clone() });
-        let (role, version, is_owner) = (ledger.role(shown, &me, at), conf.version, shown.owner.as_ref() == Some(&me));
+        let role = ledger.role(shown, &me, at);
+        let version = conf.version;
+        let is_owner = shown.owner.as_ref() == Some(&me);
         ledger.note_attempt(&name, role.clone(), at);
         let failed_run = ledger.failed_runs.all.get(&name).filter(|_| !is_owner).map(|run| run.text.clone());
         let trial = Trial {
@@ -344,7 +364,8 @@ impl Driver {
             cgroups: self.options.cgroups.clone().ok(),
         };
         let served = served.of(&trial.service).filter(|_| !is_owner);
-        let (abort, done) = (CancellationToken::new(), self.beside.clone());
+        let abort = CancellationToken::new();
+        let done = self.beside.clone();
         *running = Some((name.clone(), abort.clone()));
         let accepted: Vec<_> = status.evidence.iter().flat_map(|it| &it.accepted).map(|it| it.key.clone()).collect();
         let files = self.files.watch.before_trial(&name);
@@ -445,7 +466,8 @@ impl Driver {
     }
 
     fn take_message(&mut self, from: &NodeName, message: Message) {
-        let (me, now) = (self.own_name(), self.clock.now());
+        let me = self.own_name();
+        let now = self.clock.now();
         match &message {
             Message::Trials { answers, .. } | Message::Unchanged { answers, .. } if answers.is_empty() => {
                 self.evidence.has_new_trials = true;

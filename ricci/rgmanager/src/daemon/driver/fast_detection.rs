@@ -101,8 +101,8 @@ impl Driver {
             let before = self.detection.view.clone().filter(|view| view.ring_seq == ring_seq)?;
             return Some(View { members: Vec::new(), is_victim: true, ..before });
         };
-        let (is_fencing, is_victim) =
-            (!state.lost.is_empty() || !state.by_hand.is_empty(), state.by_hand.contains_key(&me));
+        let is_fencing = !state.lost.is_empty() || !state.by_hand.is_empty();
+        let is_victim = state.by_hand.contains_key(&me);
         let disproved = ring.iter().copied().filter(|node| !self.engine.believes_power_status(*node)).collect();
         let members = state.members_with_state().collect();
         Some(View { me, conf, ring_seq, ring, members, is_fencing, is_victim, disproved })
@@ -110,7 +110,8 @@ impl Driver {
 
     /// For a fence method that begins now: reports to the detector that it has switched the node off.
     pub(super) fn on_switched_off(&self, node: NodeId) -> Box<dyn Fn() + Send + Sync> {
-        let (heartbeats, ordered) = (self.detection.heartbeats.clone(), self.clock.now());
+        let heartbeats = self.detection.heartbeats.clone();
+        let ordered = self.clock.now();
         Box::new(move || heartbeats.tell(Input::SwitchedOff { node, ordered }))
     }
 
@@ -141,7 +142,8 @@ impl Driver {
             Output::Found(failure) => self.take_failure(failure),
             Output::Check(failure) => {
                 self.expect_loss(failure);
-                let (steady, heartbeats) = (self.steady_ring(), self.detection.heartbeats.clone());
+                let steady = self.steady_ring();
+                let heartbeats = self.detection.heartbeats.clone();
                 self.tasks.spawn(async move {
                     let is_steady = match steady {
                         Some(steady) => {
@@ -173,7 +175,8 @@ impl Driver {
     }
 
     fn query_power(&mut self, node: NodeId) {
-        let (heartbeats, abort) = (self.detection.heartbeats.clone(), CancellationToken::new());
+        let heartbeats = self.detection.heartbeats.clone();
+        let abort = CancellationToken::new();
         let method = self.conf.model.as_ref().and_then(|conf| conf.node_by_id(node)?.methods.first());
         let Some(method) = method else { return heartbeats.tell(Input::Power(Power::Unknown)) };
         if self.conf.model.as_ref().is_some_and(|conf| self.fence_checks.is_too_slow(node, conf)) {

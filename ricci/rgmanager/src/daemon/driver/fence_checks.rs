@@ -102,7 +102,8 @@ impl FenceChecks {
     /// The likely cause of their failure has ended.
     pub(super) fn query_failed_again(&mut self) {
         for watched in self.watched.iter_mut().filter(|watched| watched.is_silent && watched.pause >= QUERY_EVERY) {
-            (watched.due, watched.pause) = (watched.due - watched.pause + CONFIRM_AFTER, CONFIRM_AFTER);
+            watched.due = watched.due - watched.pause + CONFIRM_AFTER;
+            watched.pause = CONFIRM_AFTER;
         }
     }
 
@@ -129,7 +130,8 @@ impl FenceChecks {
                 Power::Unknown if !watched.is_silent => CONFIRM_AFTER + CONFIRM_AFTER / 2 * ((node.0 + 1) % 2),
                 Power::Unknown => (watched.pause * 2).clamp(QUERY_EVERY, PAUSE_MAX),
             };
-            (watched.due, watched.is_silent) = (Instant::now() + watched.pause, power == Power::Unknown);
+            watched.due = Instant::now() + watched.pause;
+            watched.is_silent = power == Power::Unknown;
         }
     }
 
@@ -156,7 +158,8 @@ impl Driver {
         let now = Instant::now();
         self.fence_checks.due = Some(now + LOOK_EVERY);
         let (Some(conf), Some(state)) = (self.conf.model.clone(), self.engine.replicated()) else { return };
-        let (me, is_fencing) = (self.replication.me, !state.lost.is_empty() || !state.by_hand.is_empty());
+        let me = self.replication.me;
+        let is_fencing = !state.lost.is_empty() || !state.by_hand.is_empty();
         let is_watched = |node: &&Node| {
             state.members.contains_key(&node.id) && state.members_with_state().find(|id| *id != node.id) == Some(me)
         };
@@ -227,8 +230,9 @@ impl Driver {
         let alarms = self.fence_checks.watched.iter().filter(|watched| watched.is_silent).filter_map(|watched| {
             let switches = watched.method.devices.iter().flat_map(|device| &device.arguments);
             let switches = Vec::from_iter(switches.filter(|it| may_be_false_switch(it)).map(|(name, _)| name.as_str()));
-            let (device, node, switches) =
-                (watched.method.device_list(), self.name_of(watched.node), switches.join(", "));
+            let device = watched.method.device_list();
+            let node = self.name_of(watched.node);
+            let switches = switches.join(", ");
             let cause =
                 sentence!("Fence device {device} of {node} fails with {switches} turned off", device, node, switches);
             let remedy = sentence!(
@@ -255,7 +259,9 @@ impl Driver {
         abort: CancellationToken,
         on_power: F,
     ) -> impl Future<Output = bool> + Send + use<F> {
-        let (agents, done, method) = (self.options.fence_agents.clone(), self.beside.clone(), method.clone());
+        let agents = self.options.fence_agents.clone();
+        let done = self.beside.clone();
+        let method = method.clone();
         let presence = self.fencing.ring.presence(node, &self.detection.steady);
         let boot = self.engine.replicated().and_then(|state| state.boot_of(node)).cloned();
         async move {
@@ -315,7 +321,8 @@ impl Driver {
         let is_fencing =
             self.engine.replicated().is_some_and(|state| state.lost.values().any(|it| it.running.is_some()));
         let Some((node, method)) = found.filter(|_| !is_fencing) else { return drop(reply.send(None)) };
-        let (devices, name) = (method.device_list(), &node.name);
+        let devices = method.device_list();
+        let name = &node.name;
         let why = sentence!("{devices} reported {node} as off while it was running", devices, node = name);
         let check = self.check_power(node.id, method, CancellationToken::new(), drop);
         self.tasks.spawn(async move { drop(reply.send(check.await.then_some(why))) });
@@ -327,7 +334,9 @@ impl Driver {
             return;
         }
         self.fence_checks.board = Some((Arc::clone(conf), now));
-        let (root, conf, me) = (self.options.root.clone(), Arc::clone(conf), self.replication.me);
+        let root = self.options.root.clone();
+        let conf = Arc::clone(conf);
+        let me = self.replication.me;
         let done = self.beside.clone();
         self.tasks.spawn(async move {
             for finding in own_bmc::check(&root, &conf, me).await {

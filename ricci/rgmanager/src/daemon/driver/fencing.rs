@@ -99,7 +99,8 @@ impl Driver {
         }
         let ended = self.fencing.ended.clone();
         self.tasks.spawn(async move {
-            let (outcome, victim) = (attempt.fence(abort).await, &attempt.victim.1);
+            let outcome = attempt.fence(abort).await;
+            let victim = &attempt.victim.1;
             log_devices(victim, &outcome.devices);
             let word = if outcome.succeeded { "success" } else { "failed" };
             let took_ms: u64 = outcome.devices.iter().map(|device| device.duration_ms).sum();
@@ -110,7 +111,8 @@ impl Driver {
     }
 
     pub(super) fn query_guest(&mut self, victim: NodeId, devices: Vec<FenceInstance>) {
-        let (agents, done) = (self.options.fence_agents.clone(), self.beside.clone());
+        let agents = self.options.fence_agents.clone();
+        let done = self.beside.clone();
         self.tasks.spawn(async move {
             let power = hypervisor::guest_power(&agents, &devices).await;
             let _ = done.send(BackgroundResult::Hypervisor(Box::new(Event::GuestQueried { victim, power }))).await;
@@ -118,7 +120,8 @@ impl Driver {
     }
 
     pub(super) fn watch_guest_hosts(&mut self) {
-        let ((confs, _), done) = (self.alarms.connect(), self.beside.clone());
+        let (confs, _) = self.alarms.connect();
+        let done = self.beside.clone();
         let report =
             move |hosts| drop(done.try_send(BackgroundResult::Hypervisor(Box::new(Event::GuestHostsSeen { hosts }))));
         self.tasks.spawn(hypervisor::watch_hosts(self.options.fence_agents.clone(), confs, report));
@@ -132,11 +135,13 @@ impl Driver {
     }
 
     fn attempt(&self, victim: (NodeId, NodeName), method: FenceMethod) -> Attempt {
-        let (agents, id) = (self.options.fence_agents.clone(), victim.0);
+        let agents = self.options.fence_agents.clone();
+        let id = victim.0;
         let presence = self.fencing.ring.presence(id, &self.detection.steady).filter(|_| method.stops_node());
         let is_race = presence.is_none() && self.conf.model.as_deref().is_some_and(allows_two_quorums);
         let note = (!method.power_devices().is_empty() && id != self.replication.me).then(|| {
-            let (at, boot) = (self.clock.now(), self.fencing.boot.clone());
+            let at = self.clock.now();
+            let boot = self.fencing.boot.clone();
             (FenceNote { at, boot, victim: id, target: method.target(), is_race }, self.options.paths.fence_note())
         });
         let boot = self.engine.replicated().and_then(|state| state.boot_of(id)).cloned();
@@ -180,8 +185,11 @@ impl Driver {
             drop(reply.send(Err(format!("{node} is not a node of this cluster"))));
             return;
         };
-        let (agents, clock, by) = (self.options.fence_agents.clone(), self.clock, self.local_name());
-        let (victim, done) = (target.id, self.beside.clone());
+        let agents = self.options.fence_agents.clone();
+        let clock = self.clock;
+        let by = self.local_name();
+        let victim = target.id;
+        let done = self.beside.clone();
         let fences = matches!(operation, FenceOperation::Fence | FenceOperation::Watchdog);
         if fences {
             self.cancel_queries();
@@ -194,7 +202,8 @@ impl Driver {
         };
         let steps = Vec::from_iter(methods.into_iter().map(|method| (self.step(&target, &method, operation), method)));
         self.tasks.spawn(async move {
-            let (mut attempts, mut fenced) = (Vec::new(), None);
+            let mut attempts = Vec::new();
+            let mut fenced = None;
             for (attempt, (step, method)) in (1..).zip(steps) {
                 let outcome = step.run(&method, &agents, fences).await;
                 let AttemptOutcome { succeeded, mut devices, disproof } = outcome.clone();
@@ -206,7 +215,8 @@ impl Driver {
                     Step::Fence(attempt) => devices.extend(attempt.switch_on(&outcome).await),
                     _ => {}
                 }
-                let (at, by) = (clock.now(), by.clone());
+                let at = clock.now();
+                let by = by.clone();
                 attempts.push(FenceAttempt { at, by, method: method.name, attempt, succeeded, devices });
                 // A status check tries all methods; fencing ends with the first method that succeeds.
                 if succeeded && operation != FenceOperation::Status {
@@ -265,7 +275,8 @@ pub(crate) fn log_devices(victim: &NodeName, devices: &[FenceDeviceRun]) {
             Some(code) => format!("error, exit code {code}"),
             None => "error, no exit code".to_owned(),
         };
-        let (device, agent) = (&run.device, &run.agent);
+        let device = &run.device;
+        let agent = &run.agent;
         tracing::info!("fence {victim} dev {number} {device} agent {agent} result: {result}");
         for line in run.output.lines().filter(|line| run.code != Some(0) && !line.trim().is_empty()) {
             tracing::warn!("fence {victim} dev {number} {device} said: {line}");

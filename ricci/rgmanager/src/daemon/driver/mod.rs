@@ -300,7 +300,8 @@ impl Driver {
             replace: signal(SignalKind::user_defined2())?,
         };
         let runs = Runs::new(options.places.clone(), options.cgroups.clone().ok(), run_ended);
-        let ((conf, found), mut tasks) = (alarms.connect(), JoinSet::new());
+        let (conf, found) = alarms.connect();
+        let mut tasks = JoinSet::new();
         tasks.spawn(Observer { conf, feed: feed.clone(), errands: errand.clone(), alarms: found, clock }.run());
         tasks.spawn(runs.clone().keep_drop_ins());
         tasks.spawn(alarms::upkeep::run(alarms.connect(), feed.clone()));
@@ -350,8 +351,10 @@ impl Driver {
     ) -> Result<DaemonExit, StartError> {
         let BootData { node, incarnation, boot, conf, intents, started, is_successor } = booted;
         self.shutdown = Shutdown::new(is_successor);
-        (self.connection, self.replication.me) = (Connection::new(node), node);
-        (self.watchdog, self.reported.node) = (watchdog, Some(node));
+        self.connection = Connection::new(node);
+        self.replication.me = node;
+        self.watchdog = watchdog;
+        self.reported.node = Some(node);
         self.fence_checks = FenceChecks::new(FenceNote::take(&self.options.paths.fence_note(), &boot));
         self.fencing.boot = boot.clone();
         if is_successor {
@@ -361,7 +364,8 @@ impl Driver {
         let late = self.beside.clone();
         self.restore_consensus();
         self.ask_links();
-        let (steady, has_network_work) = (self.detection.steady.clone(), self.conf.has_network_work.clone());
+        let steady = self.detection.steady.clone();
+        let has_network_work = self.conf.has_network_work.clone();
         pauses::record(self.options.paths.pauses.clone(), steady, has_network_work, move |seen| match seen {
             pauses::TokenReport::Late(late_ms) => drop(late.try_send(BackgroundResult::TokenLate { late_ms })),
             pauses::TokenReport::Times(times) => drop(late.blocking_send(BackgroundResult::CorosyncTimes(times))),
@@ -625,7 +629,8 @@ impl Driver {
                 reboot::reset(&self.options.sysrq, &services, &reason);
             }
             Action::StoreConf { conf } => {
-                let (version, digest) = (conf.version, conf.digest.clone());
+                let version = conf.version;
+                let digest = conf.digest.clone();
                 if let Err(why) = self.disk.store(conf) {
                     self.happen(Event::ConfStored { version, digest, stored: Err(why) });
                 }

@@ -176,7 +176,8 @@ impl Driver {
     }
 
     pub(super) fn refuse_move(&self, command: &Command) -> Option<Refusal> {
-        let (status, now) = (self.clients.feed.status(), self.clock.now());
+        let status = self.clients.feed.status();
+        let now = self.clock.now();
         if let Some(refusal) = crate::databases::versions::refuse_move(&status, command) {
             return Some(refusal);
         }

@@ -66,7 +66,8 @@ impl Driver {
         if run.operation == Operation::Monitor || !systemd::is_running() {
             return;
         }
-        let (state, own) = (&mut self.servers, unit_of(&run.resource));
+        let state = &mut self.servers;
+        let own = unit_of(&run.resource);
         if run.operation == Operation::Stop {
             return own.iter().for_each(|unit| permits::revoke(&state.permits, unit));
         }
@@ -125,7 +126,8 @@ impl Driver {
                 {
                     continue;
                 }
-                let (runs, unit) = (self.agents.runs.clone(), unit.clone());
+                let runs = self.agents.runs.clone();
+                let unit = unit.clone();
                 let allows_leftovers = state.with_leftovers.contains(&service.name);
                 self.tasks.spawn(async move {
                     if without_cluster::stop_unit(&runs, &unit, allows_leftovers).await.is_err() {
@@ -146,7 +148,9 @@ impl Driver {
         };
         let last_answer = SystemTime::now() - silence;
         let started = status.service(service).and_then(|service| service.last_transition);
-        let (service, places, done) = (service.clone(), self.options.places.clone(), self.beside.clone());
+        let service = service.clone();
+        let places = self.options.places.clone();
+        let done = self.beside.clone();
         self.tasks.spawn(async move {
             for unit in &units {
                 if let Some(work) = Box::pin(planned_work::behind_silence(&places, unit, last_answer)).await {

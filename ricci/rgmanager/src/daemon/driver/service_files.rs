@@ -118,8 +118,10 @@ impl Driver {
         if is_start && failure.is_none() {
             note_start(&store, name);
         }
-        let (wait, done) = (self.files.held.entry(name.clone()).or_default().clone(), self.beside.clone());
-        let (watch, name) = (self.files.watch.clone(), name.clone());
+        let wait = self.files.held.entry(name.clone()).or_default().clone();
+        let done = self.beside.clone();
+        let watch = self.files.watch.clone();
+        let name = name.clone();
         self.tasks.spawn(async move {
             let mut fault = None;
             if let Some(report) = failure {

@@ -59,7 +59,8 @@ impl Driver {
         let status = self.engine.status(self.clock.now());
         let Some(leaving) = &mut self.shutdown.leaving else { return };
         let Some(services) = leaving.report(Instant::now(), &status) else { return };
-        let (done, systemctl) = (self.beside.clone(), self.options.places.systemctl.clone());
+        let done = self.beside.clone();
+        let systemctl = self.options.places.systemctl.clone();
         self.tasks.spawn(async move {
             if systemctl::is_shutting_down(&systemctl).await {
                 let _ = done.send(BackgroundResult::Stuck(services)).await;

@@ -40,7 +40,9 @@ pub(super) struct Stalls {
 
 impl Stalls {
     pub(super) fn ring_changed(&mut self, has_same_nodes: bool) {
-        (self.ring, self.was_overdue, self.stuck) = (Some((Instant::now(), has_same_nodes)), false, None);
+        self.ring = Some((Instant::now(), has_same_nodes));
+        self.was_overdue = false;
+        self.stuck = None;
     }
 
     /// Adds the alarms to a status. Without a membership, the node shows no state, as before it has joined.
@@ -49,7 +51,9 @@ impl Stalls {
             node.alarms.extend(self.waits.iter().filter(|(id, _)| *id == node.id).map(|(_, alarm)| alarm.clone()));
         }
         let Some(alarm) = &self.stuck else { return };
-        (status.phase, status.quorum.quorate, status.coordinator) = (Phase::Joining, false, None);
+        status.phase = Phase::Joining;
+        status.quorum.quorate = false;
+        status.coordinator = None;
         status.services.clear();
         for node in &mut status.nodes {
             node.online = node.local;
@@ -76,10 +80,12 @@ impl Driver {
             self.status_changes();
         }
         let (Some(conf), Some((_, ring))) = (self.conf.model.clone(), self.detection.ring.clone()) else { return };
-        let (now, local) = (self.clock.now(), self.name_of(self.replication.me));
+        let now = self.clock.now();
+        let local = self.name_of(self.replication.me);
         let alarms = self.stalls.dead_links.alarms(now, &local, nodes);
         let is_news = self.alarms.take(AlarmReport::Found(AlarmSource::Links, alarms), &self.clients.feed.status());
-        let (stuck, waits) = (self.stuck_alarm(&conf, &local, (nodes, &ring)), self.waits(now));
+        let stuck = self.stuck_alarm(&conf, &local, (nodes, &ring));
+        let waits = self.waits(now);
         let is_known = |alarm: &&Alarm| {
             self.stalls.stuck.iter().chain(self.stalls.waits.iter().map(|(_, it)| it)).any(|it| it == *alarm)
         };
@@ -87,7 +93,8 @@ impl Driver {
             tracing::error!("{}. {}", alarm.cause, alarm.remedy);
         }
         if is_news || (&stuck, &waits) != (&self.stalls.stuck, &self.stalls.waits) {
-            (self.stalls.stuck, self.stalls.waits) = (stuck, waits);
+            self.stalls.stuck = stuck;
+            self.stalls.waits = waits;
             self.status_changes();
         }
         self.withdraw_if_due(&conf, &local, (nodes, &ring));

@@ -131,7 +131,8 @@ impl Driver {
             || node.watchdog_method().is_some_and(|method| self.engine.distrust(node.id, method).is_some());
         let reboot_s =
             self.conf.model.as_ref().filter(|_| needs_reboot).map(|conf| conf.fence_daemon.witness_timeout_s);
-        let (armed, reboot) = (self.engine.armed_watchdog(node.id), Duration::from_secs(reboot_s.unwrap_or(0)));
+        let armed = self.engine.armed_watchdog(node.id);
+        let reboot = Duration::from_secs(reboot_s.unwrap_or(0));
         WatchdogTest { node: node.name.clone(), armed, reboot, driver: self.beside.clone() }
     }
 }
@@ -158,7 +159,8 @@ impl WatchdogTest {
     /// Checks that the watchdog is armed. With `resets`, has the cluster mark the node for fencing, which ends its
     /// lease, and waits for the result.
     pub(super) async fn run(&self, method: &FenceMethod, resets: bool) -> Vec<FenceDeviceRun> {
-        let (begun, node) = (Instant::now(), &self.node);
+        let begun = Instant::now();
+        let node = &self.node;
         let result = match &self.armed {
             None => Err(format!("{node} has not reported an armed watchdog; see the reason with: clustat --problems")),
             Some(armed) if resets => {
@@ -170,7 +172,8 @@ impl WatchdogTest {
                 Ok(format!("{device} ({driver}) is armed, with a timeout of {} s", timeout_ms / 1000))
             }
         };
-        let (code, output) = (Some(i32::from(result.is_err())), result.unwrap_or_else(|why| why));
+        let code = Some(i32::from(result.is_err()));
+        let output = result.unwrap_or_else(|why| why);
         let duration_ms = millis(begun.elapsed());
         let runs = method.devices.iter().map(|one| FenceDeviceRun {
             device: one.device.clone(),

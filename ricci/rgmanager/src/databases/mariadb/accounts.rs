@@ -108,7 +108,9 @@ pub(super) fn attached_networks(routes: &str) -> Vec<String> {
     let network = |route: &str| {
         let words: Vec<&str> = route.split_whitespace().collect();
         let number = |column: usize| u32::from_str_radix(words.get(column)?, 16).ok();
-        let (address, gateway, mask) = (number(1)?, number(2)?, number(7)?);
+        let address = number(1)?;
+        let gateway = number(2)?;
+        let mask = number(7)?;
         (gateway == 0 && mask != 0).then(|| format!("{}/{}", Ipv4Addr::from(address.to_ne_bytes()), mask.count_ones()))
     };
     routes.lines().filter_map(network).collect()
@@ -131,7 +133,8 @@ impl Mariadb {
             return Ok(());
         }
         self.applied.admitted = None;
-        let (hash, locks) = (hash(&wanted.0), &wanted.1);
+        let hash = hash(&wanted.0);
+        let locks = &wanted.1;
         let own = "RLIKE '^rgmanager_(replication|[0-9]+(_sync)?)$'";
         let present = self.ask(files, &format!("{ACCOUNTS} WHERE Host = '%' AND User {own}")).await?;
         for row in &present {
@@ -177,7 +180,8 @@ impl Mariadb {
     /// Data that an earlier database of the cluster has left has the password of that database.
     pub(super) async fn renew_password(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         let Some(user) = ctx.job.database.attribute("user") else { return Ok(()) };
-        let (name, hash) = (literal(user), hash(&ctx.password("user_password")?));
+        let name = literal(user);
+        let hash = hash(&ctx.password("user_password")?);
         for row in self.ask(files, &format!("{ACCOUNTS} WHERE User = {name}")).await? {
             if row.text("marked") == "1" {
                 let host = literal(row.text("Host"));
@@ -219,7 +223,8 @@ impl Mariadb {
     /// left alone, because a new account could hide its own.
     pub(super) async fn admit_clients(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
         let Some(user) = ctx.job.database.attribute("user") else { return Ok(()) };
-        let (name, hash) = (literal(user), hash(&ctx.password("user_password")?));
+        let name = literal(user);
+        let hash = hash(&ctx.password("user_password")?);
         let present = self.ask(files, &format!("{ACCOUNTS} WHERE User = {name}")).await?;
         let marked: BTreeSet<String> =
             present.iter().filter(|row| row.text("marked") == "1").map(|row| row.text("Host").to_owned()).collect();
@@ -233,9 +238,11 @@ impl Mariadb {
         // The user may have changed its password.
         let hash = present.iter().find(|row| row.text("marked") == "1").map_or(hash.as_str(), |row| row.text("hash"));
         // In GRANT, the name of the database is a pattern.
-        let (pattern, wanted) = (database.replace('_', "\\_").replace('%', "\\%"), client_hosts(ctx));
+        let pattern = database.replace('_', "\\_").replace('%', "\\%");
+        let wanted = client_hosts(ctx);
         for host in &wanted - &marked {
-            let (host, hash) = (literal(&host), literal(hash));
+            let host = literal(&host);
+            let hash = literal(hash);
             let mark = "UPDATE mysql.global_priv SET Priv = JSON_SET(Priv, '$.rgmanager', 1)";
             self.ask(files, &format!("CREATE USER IF NOT EXISTS {name}@{host} IDENTIFIED BY PASSWORD {hash}")).await?;
             self.ask(files, &format!("GRANT ALL ON {pattern}.* TO {name}@{host}")).await?;

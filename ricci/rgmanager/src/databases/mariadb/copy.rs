@@ -42,7 +42,8 @@ const LOADING: &str = "skip_networking = 1\nskip_log_bin\nskip_log_error\nevent_
 /// The database and the name of each view that would end a dump, because it refers to something that was dropped.
 async fn broken_views(peer: &Peer) -> DriverResult<Vec<(String, String)>> {
     let (session, views) = peer.ask(None, VIEWS).await?;
-    let (mut kept, mut broken) = (Some(session), Vec::new());
+    let mut kept = Some(session);
+    let mut broken = Vec::new();
     for (database, view) in views.iter().map(|row| (row.text("d"), row.text("n"))) {
         match peer.ask(kept.take(), &format!("SHOW FIELDS FROM {}.{}", identifier(database), identifier(view))).await {
             Ok((session, _)) => kept = Some(session),
@@ -72,7 +73,8 @@ impl Files {
         std::fs::set_permissions(into, mode).map_err(|error| format!("cannot create {}: {error}", into.display()))?;
         let text = format!("[mysqld]\n{}{LOADING}{}", lines(settings), line("datadir", into.display()));
         let file = self.generate("copy.cnf", &text)?;
-        let (options, folder) = (format!("--defaults-extra-file={file}"), format!("--datadir={}", into.display()));
+        let options = format!("--defaults-extra-file={file}");
+        let folder = format!("--datadir={}", into.display());
         let accounts = ["--skip-test-db", "--skip-name-resolve", "--auth-root-socket-user=mysql"];
         let command: Vec<&str> = ["mariadb-install-db", &options, &folder].into_iter().chain(accounts).collect();
         let installed = self.account.run(&command, "", INSTALL_WAIT).await;
@@ -86,7 +88,8 @@ impl Files {
         into: &Path,
         settings: &Settings,
     ) -> DriverResult<()> {
-        let (options, peer) = (self.install(into, settings).await?, Peer::of(ctx, source)?);
+        let options = self.install(into, settings).await?;
+        let peer = Peer::of(ctx, source)?;
         let begun = Instant::now();
         let (session, version) = loop {
             match peer.ask(None, LOG).await {
@@ -121,9 +124,12 @@ impl Files {
             "[client]\nprotocol = tcp\nhost = {host}\nport = {port}\nuser = {REPLICATOR}\npassword = {password}\n\
             ssl\nssl-verify-server-cert = 0\n"
         );
-        let (server, target, login) = (self.server(), into.display().to_string(), self.generate("source.cnf", &login)?);
+        let server = self.server();
+        let target = into.display().to_string();
+        let login = self.generate("source.cnf", &login)?;
         let total = tables.number("bytes").unwrap_or_default();
-        let (mut empty, mut last) = (None, (0, Instant::now()));
+        let mut empty = None;
+        let mut last = (0, Instant::now());
         let each = |line: &str| {
             let Ok(size) = line.parse::<u64>() else { return Ok(line.starts_with("WARNING")) };
             if size != last.0 {

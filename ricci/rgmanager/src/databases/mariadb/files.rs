@@ -254,7 +254,8 @@ impl Files {
 
     /// The settings of cluster.conf with which the server can start, and why the others are left out.
     pub(super) async fn valid_settings(&self, given: &Settings) -> (Settings, Vec<String>) {
-        let (mut allowed, mut ignored) = (Settings::new(), Vec::new());
+        let mut allowed = Settings::new();
+        let mut ignored = Vec::new();
         for (name, value) in given.iter().map(|(name, value)| (option_name(name), value.clone())) {
             match objection(&name) {
                 Some(why) => ignored.push(format!("the setting {name} is ignored: {why}")),
@@ -274,7 +275,8 @@ impl Files {
 
     async fn check(&self, lines: &str) -> DriverResult<()> {
         let file = self.generate("candidate.cnf", &format!("[mysqld]\n{lines}"))?;
-        let (server, option) = (self.server(), format!("--defaults-extra-file={file}"));
+        let server = self.server();
+        let option = format!("--defaults-extra-file={file}");
         // Only with --verbose does the server load its plugins and check all names.
         let command = ["sh", "-c", "\"$@\" --skip-log-error --help --verbose > /dev/null", "sh", &server, &option];
         self.account.run(&command, "", COMMAND_WAIT).await.map(drop)

@@ -90,7 +90,8 @@ impl History {
 
     /// The history before these writes, and their GTIDs.
     pub(super) fn split_local_writes(&self) -> (Self, impl Iterator<Item = String> + use<>) {
-        let (mut clean, mut local) = (self.clone(), self.ends());
+        let mut clean = self.clone();
+        let mut local = self.ends();
         local.retain(|domain, (_, server)| *server < FIRST_TERM && clean.0.remove(&(*domain, *server)).is_some());
         let ends = clean.ends();
         let gtids = local.into_iter().flat_map(move |(domain, (last, server))| {

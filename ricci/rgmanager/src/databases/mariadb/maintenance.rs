@@ -41,7 +41,8 @@ impl Mariadb {
         let end = if is_due { self.ask(files, "SHOW MASTER STATUS").await?.pop() } else { None };
         let mut log = self.log(files).await?;
         if let Some(end) = end.filter(|_| !log.history.has_local_writes()) {
-            let (file, position) = (end.text("File").to_owned(), end.number("Position").unwrap_or(START));
+            let file = end.text("File").to_owned();
+            let position = end.number("Position").unwrap_or(START);
             self.standby.bookmark = Some(BinlogCheckpoint { file, position, at: Instant::now() });
         }
         // A script can run the next statement meanwhile.
@@ -93,13 +94,15 @@ impl Mariadb {
             .as_ref()
             .and_then(|mark| Some((logs.iter().position(|log| log.text("Log_name") == mark.file)?, mark.position)));
         let (mut place, mut position) = marked.unwrap_or((logs.len().saturating_sub(1), START));
-        let (mut harmless, mut gtid) = (BTreeSet::new(), None);
+        let mut harmless = BTreeSet::new();
+        let mut gtid = None;
         for _ in 0..PAGES_MAX {
             let Some(name) = logs.get(place).map(|log| literal(log.text("Log_name"))) else { break };
             let events =
                 self.ask(files, &format!("SHOW BINLOG EVENTS IN {name} FROM {position} LIMIT {PAGE_EVENTS}")).await?;
             for event in &events {
-                let (kind, info) = (event.text("Event_type"), event.text("Info"));
+                let kind = event.text("Event_type");
+                let info = event.text("Info");
                 harmless.extend(gtid.take().filter(|_| kind == "Query" && is_harmless(info)));
                 // A transaction with several statements has `BEGIN GTID`.
                 gtid = info

@@ -200,7 +200,8 @@ impl Mariadb {
 
     /// Runs a statement that can be repeated. An administrator can end our session.
     async fn ask(&mut self, files: &Files, statement: &str) -> DriverResult<Vec<Row>> {
-        let (begun, had_session) = (Instant::now(), self.session.is_some());
+        let begun = Instant::now();
+        let had_session = self.session.is_some();
         match self.query(files, statement, ANSWER_WAIT).await {
             Err(_) if had_session && begun.elapsed() < ANSWER_WAIT => self.query(files, statement, ANSWER_WAIT).await,
             other => other,
@@ -242,8 +243,10 @@ impl Mariadb {
         // The option files of the node may have changed.
         *self = Self { checked: self.checked.take(), ..Self::default() };
         let files = self.files(&ctx.job.database).await?;
-        let (settings, password) = (self.settings(ctx, &files).await, uuid::Uuid::new_v4().simple().to_string());
-        let (server, defaults) = (files.server(), files.write_options(ctx, &settings)?);
+        let settings = self.settings(ctx, &files).await;
+        let password = uuid::Uuid::new_v4().simple().to_string();
+        let server = files.server();
+        let defaults = files.write_options(ctx, &settings)?;
         files.generate("settings.json", &serde_json::to_string(&settings).map_err(text)?)?;
         files.note_started_options()?;
         files.forget_connection_limit()?;
@@ -256,7 +259,8 @@ impl Mariadb {
         files.forget_source().await?;
         let command: Vec<&str> = [server.as_str(), defaults.as_str()].iter().chain(options).copied().collect();
         unit::start(&files.unit, &["User=mysql", "UMask=007", "LimitNOFILE=32768"], &command).await?;
-        let (patience, mut checked) = (PollDeadline::new(REPLAY_WAIT, "start"), Instant::now());
+        let patience = PollDeadline::new(REPLAY_WAIT, "start");
+        let mut checked = Instant::now();
         while let Err(why) = self.query(&files, "DO 1", ANSWER_WAIT).await {
             if why.contains("Access denied") {
                 return Err(format!("cannot log in to MariaDB: {why}"));
@@ -373,7 +377,8 @@ impl Server for Mariadb {
         let files = self.files(&ctx.job.database).await?;
         let data = &files.layout.data;
         if files.layout.contents() == Contents::Nothing {
-            let (new, settings) = (beside(data, "new"), self.settings(ctx, &files).await);
+            let new = beside(data, "new");
+            let settings = self.settings(ctx, &files).await;
             folder::remove(new.clone()).await?;
             files.install(&new, &settings).await?;
             std::fs::rename(&new, data).map_err(|error| format!("cannot create {}: {error}", data.display()))?;
@@ -390,7 +395,8 @@ impl Server for Mariadb {
     }
 
     async fn start(&mut self, ctx: &Context) -> DriverResult<()> {
-        let (job, files) = (&ctx.job, self.files(&ctx.job.database).await?);
+        let job = &ctx.job;
+        let files = self.files(&ctx.job.database).await?;
         // In asynchronous mode, the old primary keeps everything that its clients may have seen.
         let is_synchronous = job.database.mode != ReplicationMode::Async;
         if is_synchronous && matches!(job.role, Role::Standby { source: Some(_), .. }) {
@@ -434,14 +440,16 @@ impl Server for Mariadb {
             // first. After a crash at that moment, the server would not start.
             drop(self.query(&files, "FLUSH NO_WRITE_TO_BINLOG ENGINE LOGS", HALT_WAIT).await);
         }
-        (self.session, self.primary.probes) = (None, BTreeMap::new());
+        self.session = None;
+        self.primary.probes = BTreeMap::new();
         unit::stop(&files.unit).await?;
         self.is_down = true;
         Ok(None)
     }
 
     async fn look(&mut self, ctx: &Context) -> DriverResult<ServerObservation> {
-        let (files, begun) = (self.files(&ctx.job.database).await?, Instant::now());
+        let files = self.files(&ctx.job.database).await?;
+        let begun = Instant::now();
         while !self.is_down {
             let why = match self.see(ctx, &files).await {
                 Ok(seen) => return Ok(seen),

@@ -81,7 +81,8 @@ impl Probe {
         self.session = Some(session);
         self.seen = match Stream::read(rows).filter(|stream| stream.flows() && stream.host() == host) {
             Some(stream) => {
-                let (saved, replayed) = (stream.received().offset(), stream.applied().offset());
+                let saved = stream.received().offset();
+                let replayed = stream.applied().offset();
                 let lag = if replayed >= offset { Some(0) } else { stream.0.number("Seconds_Behind_Master") };
                 let lag_us = lag.map(|seconds| seconds.saturating_mul(1_000_000));
                 Some((Instant::now(), StandbyProgress { saved, replayed, lag_bytes: None, lag_us }))
@@ -93,7 +94,8 @@ impl Probe {
 
 impl Mariadb {
     pub(super) async fn followers(&mut self, ctx: &Context, offset: u64) -> BTreeMap<NodeName, StandbyProgress> {
-        let (job, own) = (&ctx.job, ctx.host(&ctx.job.node.1));
+        let job = &ctx.job;
+        let own = ctx.host(&ctx.job.node.1);
         self.primary.probes.retain(|node, _| job.copies.values().any(|copy| copy == node));
         for node in job.copies.values().filter(|node| **node != job.node.1) {
             let probe = self.primary.probes.entry(node.clone()).or_default();
@@ -138,7 +140,9 @@ impl Mariadb {
         self.halt(files).await?;
         // What this copy has is now the whole database, also after an accepted loss.
         files.set_unapplied(false).await?;
-        (self.primary.probes, self.primary.knows_standbys, self.primary.waiting) = (BTreeMap::new(), true, None);
+        self.primary.probes = BTreeMap::new();
+        self.primary.knows_standbys = true;
+        self.primary.waiting = None;
         self.ask(files, &format!("SET GLOBAL server_id = {}", primary_id(ctx.job.term))).await?;
         // A session keeps the server ID with which it began.
         self.end_sessions(files).await?;
@@ -188,7 +192,8 @@ impl Mariadb {
 
     /// Keeps commits waiting for a standby, but not for one that has them.
     pub(super) async fn steer_primary(&mut self, ctx: &Context, files: &Files) -> DriverResult<()> {
-        let ((nodes, waits), before) = (acknowledgers(&ctx.job), self.primary.waiting.take());
+        let (nodes, waits) = acknowledgers(&ctx.job);
+        let before = self.primary.waiting.take();
         let (is_on, has_waiting) = self.semi_sync(files, ANSWER_WAIT).await?;
         if waits && !is_on {
             tracing::warn!("database {}: semi-synchronous replication was off; enabling it", ctx.job.database.name);

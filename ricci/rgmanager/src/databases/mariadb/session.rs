@@ -94,7 +94,9 @@ impl Stream {
 
     /// The database and the table in which a row was missing, or was there already.
     pub(super) fn mismatched_table(&self) -> Option<(&str, &str)> {
-        matches!(self.0.number("Last_SQL_Errno"), Some(1032 | 1062)).then_some(())?;
+        if !matches!(self.0.number("Last_SQL_Errno"), Some(1032 | 1062)) {
+            return None;
+        }
         self.0.text("Last_SQL_Error").split_once(" on table ")?.1.split_once("; ")?.0.split_once('.')
     }
 

@@ -52,7 +52,8 @@ impl Mariadb {
             self.ask(files, "START SLAVE SQL_THREAD").await?;
         }
         self.ask(files, "STOP SLAVE IO_THREAD").await?;
-        let (mut received, mut has_readers) = (stream.received(), true);
+        let mut received = stream.received();
+        let mut has_readers = true;
         let patience = PollDeadline::new(REPLAY_WAIT, "apply its relay log");
         let error = loop {
             let stream = self.stream(files).await?.ok_or("the source of this standby was removed")?;

@@ -28,12 +28,14 @@ impl Mariadb {
         }
         self.findings.surveyed = Some(Instant::now());
         let configured: Settings = serde_json::from_str(&files.generated("settings.json")).unwrap_or_default();
-        let (mut local, mut uses) = (Vec::new(), std::collections::BTreeSet::new());
+        let mut local = Vec::new();
+        let mut uses = std::collections::BTreeSet::new();
         let variables = self.ask(files, VARIABLES).await?;
         let read_only = variables.iter().find(|row| READ_ONLY.contains(&row.text("name")) && row.text("value") == "ON");
         self.findings.read_only_variable = read_only.map(|row| row.text("name").to_owned());
         for row in variables {
-            let (name, value) = (row.text("name"), row.text("value"));
+            let name = row.text("name");
+            let value = row.text("value");
             if name == "ssl_cert" && !Path::new(value).starts_with(&files.run) {
                 uses.insert(format!("the certificate {value}"));
             }

@@ -17,7 +17,8 @@ const ERRORS: &str = "select line_number, error from pg_hba_file_rules where typ
 
 /// The text without these lines, and each of them with its error. Lines count from 1.
 fn without(text: &str, errors: &[(u64, &str)]) -> (String, String) {
-    let (mut kept, mut refused) = (String::new(), String::new());
+    let mut kept = String::new();
+    let mut refused = String::new();
     for (number, rule) in (1..).zip(text.lines()) {
         match errors.iter().find(|(line, _)| *line == number) {
             Some((_, why)) => {

@@ -35,7 +35,8 @@ impl Files {
 
     /// Removes what `ALTER SYSTEM` must not set. Returns whether there was something.
     pub(super) async fn clean_auto_conf(&self, database: &Database) -> DriverResult<bool> {
-        let (present, has_backups) = (self.auto_conf(), database.backup().is_some());
+        let present = self.auto_conf();
+        let has_backups = database.backup().is_some();
         let is_taken =
             |line: &&str| has_backups && setting(line).is_some_and(|(name, _)| ARCHIVE_SETTINGS.contains(&&*name));
         let rest: String = present.lines().filter(|line| !is_taken(line)).flat_map(|line| [line, "\n"]).collect();
@@ -50,7 +51,8 @@ impl Files {
     /// Removes the settings that cluster.conf has just changed, or has with the same value. `next` is the text that
     /// replaces settings.conf. Returns whether there were any.
     pub(super) async fn yield_auto_conf(&self, database: &Database, next: &str) -> DriverResult<bool> {
-        let (present, before) = (self.auto_conf(), self.generated("settings.conf"));
+        let present = self.auto_conf();
+        let before = self.generated("settings.conf");
         let yields = |(name, own): (String, String)| {
             let configured = database.settings.iter().find(|(other, _)| other.eq_ignore_ascii_case(&name));
             configured.map(|(_, value)| value).is_some_and(|value| {

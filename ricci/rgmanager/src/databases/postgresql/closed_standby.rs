@@ -40,7 +40,9 @@ impl Child {
         let stat = std::fs::read_to_string(process.join("stat")).ok()?;
         let mut fields = stat.rsplit_once(") ")?.1.split(' ');
         let is_asleep = fields.next()? == "S";
-        (fields.next()?.parse() == Ok(parent)).then_some(())?;
+        if fields.next()?.parse() != Ok(parent) {
+            return None;
+        }
         // `postgres: CLUSTER_NAME: TITLE`
         let command = std::fs::read(process.join("cmdline")).ok()?;
         Some(Self { pid, is_asleep, title: String::from_utf8_lossy(&command).splitn(3, ": ").nth(2)?.to_owned() })
@@ -70,13 +72,16 @@ pub(super) fn record_end(line: &str, page_bytes: u64, segment_bytes: u64) -> Opt
     if line.starts_with("rmgr: XLOG") && field(" desc:")?.trim() == "SWITCH" {
         return at.checked_add(left)?.checked_next_multiple_of(segment_bytes);
     }
-    (page_bytes > HEADER_BYTES[0]).then_some(())?;
+    if page_bytes <= HEADER_BYTES[0] {
+        return None;
+    }
     loop {
         let room = page_bytes - at % page_bytes;
         if left <= room {
             return at.checked_add(left)?.checked_next_multiple_of(8);
         }
-        (left, at) = (left - room, at.checked_add(room)?);
+        left -= room;
+        at = at.checked_add(room)?;
         at += HEADER_BYTES[usize::from(!at.is_multiple_of(segment_bytes))];
     }
 }
@@ -103,7 +108,8 @@ impl Files {
 
     /// The end of the last complete record in the log files. `None`: the data is not consistent there.
     async fn log_end(&self) -> DriverResult<Option<Position>> {
-        let (control, program) = (self.control().await?, self.program("pg_waldump"));
+        let control = self.control().await?;
+        let program = self.program("pg_waldump");
         if !Path::new(&program).exists() {
             return Err(format!("the server accepts no connections, and {program} is missing; install it"));
         }
@@ -119,7 +125,8 @@ impl Files {
         for Position { timeline, offset } in starts.into_iter().rev() {
             // The program always ends with an error at the end of the log.
             let script = "\"$0\" -p \"$1\" -t \"$2\" -s \"$3\" 2> /dev/null | grep -a '^rmgr: ' | tail -n 1";
-            let (folder, number) = (word(&self.layout.data.join("pg_wal")), timeline.to_string());
+            let folder = word(&self.layout.data.join("pg_wal"));
+            let number = timeline.to_string();
             let start = format!("{:X}/{:X}", offset >> 32, offset & 0xffff_ffff);
             let last =
                 self.account.run(&["sh", "-c", script, &program, &folder, &number, &start], "", WRITE_WAIT).await?;

@@ -64,7 +64,9 @@ impl Control {
 
     /// The timeline and the start of the last record, if a primary has stopped cleanly.
     pub(super) fn last_record(&self) -> Option<(u64, u64)> {
-        (self.value("Database cluster state") == "shut down").then_some(())?;
+        if self.value("Database cluster state") != "shut down" {
+            return None;
+        }
         self.checkpoint().map(|checkpoint| (checkpoint.timeline, checkpoint.offset))
     }
 
@@ -222,7 +224,8 @@ impl Files {
     /// left out.
     async fn valid_settings(&self, ctx: &Context, sources: &Sources<'_>) -> DriverResult<String> {
         let database = &ctx.job.database;
-        let (mut lines, mut ignored) = (Vec::new(), Vec::new());
+        let mut lines = Vec::new();
+        let mut ignored = Vec::new();
         for (name, value) in &database.settings {
             match settings::objection(name, value, database.mode) {
                 Some(why) => ignored.push(format!("{name} is ignored: {why}")),

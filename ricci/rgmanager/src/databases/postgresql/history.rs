@@ -109,7 +109,9 @@ pub(super) fn has_just_departed(text: &str) -> bool {
 /// The timeline and the start of a log file.
 pub(super) fn segment(name: &str, segment_bytes: u64) -> Option<(u64, u64)> {
     let part = |at: usize| u32::from_str_radix(name.get(at..at + 8)?, 16).ok().map(u64::from);
-    (name.len() == 24).then_some(())?;
+    if name.len() != 24 {
+        return None;
+    }
     Some((part(0)?, (part(8)? << 32).checked_add(part(16)?.checked_mul(segment_bytes)?)?))
 }
 

@@ -259,7 +259,8 @@ impl Postgresql {
         files.account.write(&files.layout.data.join("standby.signal"), "")?;
         files.unskip_timelines()?;
         // Only an argument overrides `ALTER SYSTEM`.
-        let (raised, altered) = (files.generated("raised.conf"), files.auto_conf());
+        let raised = files.generated("raised.conf");
+        let altered = files.auto_conf();
         let overridden = raised.lines().filter_map(setting).filter(|(name, _)| last_setting(&altered, name).is_some());
         let options: Vec<String> = overridden.map(|(name, value)| format!("--{name}={value}")).collect();
         self.launch(files, &options.iter().map(String::as_str).collect::<Vec<_>>()).await?;
@@ -284,8 +285,13 @@ impl Postgresql {
     }
 
     async fn launch(&mut self, files: &Files, options: &[&str]) -> DriverResult<()> {
-        (self.is_down, self.is_hung, self.frozen, self.session) = (false, false, None, None);
-        (self.closed, self.idle_since, self.has_dropped_slots) = (None, None, false);
+        self.is_down = false;
+        self.is_hung = false;
+        self.frozen = None;
+        self.session = None;
+        self.closed = None;
+        self.idle_since = None;
+        self.has_dropped_slots = false;
         self.progress = ReplayProgress::default();
         self.write_refusal = None;
         let properties = [
@@ -296,7 +302,8 @@ impl Postgresql {
             "OOMPolicy=continue",
             "Environment=PG_OOM_ADJUST_FILE=/proc/self/oom_score_adj",
         ];
-        let (program, data) = (files.program("postgres"), files.data());
+        let program = files.program("postgres");
+        let data = files.data();
         let config = format!("config_file={}", word(&files.run.join("postgresql.conf")));
         let command: Vec<&str> =
             [program.as_str(), "-D", &data, "-c", &config].iter().chain(options).copied().collect();
@@ -312,7 +319,8 @@ impl Postgresql {
 
     /// Returns when the server accepts connections, or is a standby that stays closed.
     async fn await_start(&mut self, files: &Files) -> DriverResult<()> {
-        let (begun, mut checked) = (Instant::now(), Instant::now());
+        let begun = Instant::now();
+        let mut checked = Instant::now();
         while files.postmaster().is_none_or(|postmaster| postmaster.status != "ready") {
             if checked.elapsed() > SLOW_POLL {
                 if files.is_starting() && matches!(self.see_starting(files).await?.state, State::Standby { .. }) {
@@ -352,7 +360,8 @@ impl Postgresql {
         );
         self.role = self.ask(files, &statements).await?;
         if let Some(user) = &wanted.1 {
-            let (name, literal) = (escape_identifier(user), escape_literal(user));
+            let name = escape_identifier(user);
+            let literal = escape_literal(user);
             let exist = format!(
                 "select exists (select from pg_roles where rolname = {literal}), \
                 exists (select from pg_database where datname = {literal})"
@@ -528,7 +537,8 @@ impl Server for Postgresql {
             let new = beside(data, "new");
             folder::remove(new.clone()).await?;
             files.account.create_folder(&new)?;
-            let (program, target) = (files.program("initdb"), word(&new));
+            let program = files.program("initdb");
+            let target = word(&new);
             let command =
                 [&program, "-D", &target, "--locale=C.UTF-8", "--auth-local=peer", "--auth-host=scram-sha-256"];
             files.account.run(&command, "", WRITE_WAIT).await?;
@@ -568,7 +578,8 @@ impl Server for Postgresql {
     }
 
     async fn look(&mut self, ctx: &Context) -> DriverResult<ServerObservation> {
-        let (files, begun) = (self.files(&ctx.job.database).await?, Instant::now());
+        let files = self.files(&ctx.job.database).await?;
+        let begun = Instant::now();
         self.keep_house(ctx, &files);
         ctx.note_version(ServerVersion(vec![files.layout.version]));
         while !self.is_down && !self.archives {
@@ -585,12 +596,15 @@ impl Server for Postgresql {
             }
             sleep((begun.elapsed() / 20).min(SLOW_POLL)).await;
         }
-        (self.archivist, self.renewals) = (None, None);
+        self.archivist = None;
+        self.renewals = None;
         Ok(ServerObservation::from(State::Down))
     }
 
     fn forget_data(&mut self) {
-        (self.has_own_limits, self.accounts, self.known_term) = (false, None, None);
+        self.has_own_limits = false;
+        self.accounts = None;
+        self.known_term = None;
     }
 
     fn has_left_standby(&self) -> bool {
@@ -644,10 +658,12 @@ impl Server for Postgresql {
         }
         self.set_part(ctx, &files, ConfiguredRole::Frozen, "").await?;
         self.ask(&files, "select pg_wal_replay_resume()").await?;
-        let (mut last, mut unchanged) = (None, 0);
+        let mut last = None;
+        let mut unchanged = 0;
         loop {
             let row = self.await_replay(&files).await?;
-            let (received, replayed) = (row.lsn(1), row.lsn(2));
+            let received = row.lsn(1);
+            let replayed = row.lsn(2);
             unchanged = if replayed == last { unchanged + 1 } else { 0 };
             // After a restart nothing counts as received. The rest can also be half a record, which is never replayed.
             if received <= replayed || unchanged == 3 {
@@ -676,7 +692,8 @@ impl Server for Postgresql {
         self.frozen = None;
         self.set_part(ctx, &files, ConfiguredRole::Follows(source.clone()), &Self::stream_from(ctx, &files, source))
             .await?;
-        (self.catches_up, self.has_dropped_slots) = (theirs.is_standby, false);
+        self.catches_up = theirs.is_standby;
+        self.has_dropped_slots = false;
         // Another primary sets the password with a new salt, which is no change by an administrator.
         self.accounts = None;
         let History { timeline, end, .. } = theirs.history;
@@ -706,7 +723,8 @@ impl Server for Postgresql {
 
     async fn rewind(&mut self, ctx: &Context, source: &NodeName, folder: &Folder) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
-        let (own, theirs) = (self.history(ctx, &files).await?, files.ask_source(ctx, source).await?);
+        let own = self.history(ctx, &files).await?;
+        let theirs = files.ask_source(ctx, source).await?;
         // After a restartpoint, the stop records the exact end of the log, which `pg_rewind` reads.
         let is_open = self.closed_at(&files).is_none();
         let ours = async {
@@ -887,7 +905,8 @@ fn drop_slots(kept: &[String]) -> String {
 fn read_followers(job: &Job, offset: u64, rows: &[Row]) -> BTreeMap<NodeName, StandbyProgress> {
     let follower = |row: &Row| {
         let (_, node) = job.copies.iter().find(|(id, node)| settings::standby_name(**id, node) == row.text(0))?;
-        let (saved, replayed) = (row.lsn(1)?, row.lsn(2)?);
+        let saved = row.lsn(1)?;
+        let replayed = row.lsn(2)?;
         let lag_bytes = offset.saturating_sub(replayed);
         let lag_us = row.number(3).or((lag_bytes == 0).then_some(0));
         Some((node.clone(), StandbyProgress { saved, replayed, lag_bytes: Some(lag_bytes), lag_us }))

@@ -68,8 +68,11 @@ async fn compare(files: &Files, port: u16, reporter: &Reporter) -> DriverResult<
     let mut obsolete = lines.next().filter(|others| !others.is_empty());
     // A collation of glibc may exist in only one database, where the promotion has not seen its version.
     let script = [&writers::update_script(""), DATABASE, writers::TABLES, WRITTEN].concat();
-    let (libraries, certificate) = (Path::new(lines.next().unwrap_or_default()), lines.next().unwrap_or_default());
-    let (mut lacks, mut versions, mut count) = (BTreeSet::new(), BTreeSet::new(), 0);
+    let libraries = Path::new(lines.next().unwrap_or_default());
+    let certificate = lines.next().unwrap_or_default();
+    let mut lacks = BTreeSet::new();
+    let mut versions = BTreeSet::new();
+    let mut count = 0;
     for database in lines {
         count += 1;
         let answer = ask(files, port, database, &script, COMMAND_WAIT).await;
@@ -118,10 +121,11 @@ pub(super) async fn ask(
     wait: Duration,
 ) -> DriverResult<String> {
     let socket = files.postmaster().ok_or("PostgreSQL is not running")?.socket;
-    let (folder, port) = (word(socket.parent().unwrap_or(&socket)), port.to_string());
+    let folder = word(socket.parent().unwrap_or(&socket));
+    let port = port.to_string();
     // In an argument, the name could be a connection string.
-    let (database, options) =
-        (format!("PGDATABASE={database}"), "PGOPTIONS=-c search_path=pg_catalog -c lc_messages=C");
+    let database = format!("PGDATABASE={database}");
+    let options = "PGOPTIONS=-c search_path=pg_catalog -c lc_messages=C";
     let program = files.program("psql");
     let command = [&database, options, &program, "-XAtqw", "--set=ON_ERROR_STOP=1", "-h", &folder, "-p", &port];
     files.account.run(&command, script, wait).await

@@ -134,7 +134,8 @@ impl Session {
 }
 
 fn read_row(row: &DataRowBody) -> DriverResult<Row> {
-    let (mut ranges, mut values) = (row.ranges(), Vec::new());
+    let mut ranges = row.ranges();
+    let mut values = Vec::new();
     while let Some(range) = ranges.next().map_err(text)? {
         let bytes = range.and_then(|range| row.buffer().get(range)).unwrap_or_default();
         values.push(String::from_utf8_lossy(bytes).into_owned());

@@ -50,7 +50,8 @@ const RESERVED: [&str; 19] = [
 
 /// Why a setting would break replication.
 pub(super) fn objection(name: &str, value: &str, mode: ReplicationMode) -> Option<&'static str> {
-    let (name, value) = (name.to_ascii_lowercase(), value.to_ascii_lowercase());
+    let name = name.to_ascii_lowercase();
+    let value = value.to_ascii_lowercase();
     let waits = ["on", "true", "yes", "1", "remote_apply"].contains(&value.as_str());
     match name.as_str() {
         _ if name.is_empty() || !name.chars().all(|it| it.is_ascii_alphanumeric() || "_.".contains(it)) => {
@@ -233,7 +234,8 @@ impl ConfiguredRole {
             Self::Promoting => ("promoting".to_owned(), "", value, frozen),
             Self::Primary => ("primary".to_owned(), "", value, frozen),
         };
-        let (source, slot) = (line("primary_conninfo", source), line("primary_slot_name", slot(own)));
+        let source = line("primary_conninfo", source);
+        let slot = line("primary_slot_name", slot(own));
         format!("# {head}\n{source}{slot}{}{rest}", line("synchronous_standby_names", names))
     }
 }

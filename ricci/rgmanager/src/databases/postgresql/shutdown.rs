@@ -22,7 +22,8 @@ const POLL: Duration = Duration::from_millis(100);
 
 /// Ends the senders that hold up the stop of a primary. Returns when only its archiver has work left.
 async fn end_senders(files: &Files) {
-    let (begun, mut written) = (Instant::now(), None::<Instant>);
+    let begun = Instant::now();
+    let mut written = None::<Instant>;
     loop {
         sleep(POLL).await;
         if written.is_none() && files.control().await.is_ok_and(|control| control.last_record().is_some()) {
@@ -48,7 +49,9 @@ async fn end_senders(files: &Files) {
 impl Postgresql {
     /// `leaves_archiver`: returns while the archiver of a primary still works, and notes that in `archives`.
     pub(super) async fn shut_down(&mut self, ctx: &Context, leaves_archiver: bool) -> DriverResult<Option<Position>> {
-        (self.archivist, self.deputy, self.renewals) = (None, None, None);
+        self.archivist = None;
+        self.deputy = None;
+        self.renewals = None;
         if self.is_down {
             return Ok(None);
         }
@@ -68,7 +71,9 @@ impl Postgresql {
             drop(self.query_within(&files, &format!("checkpoint{commit}"), CHECKPOINT_WAIT).await);
         }
         self.note_password(&ctx.job.database, &files).await;
-        (self.frozen, self.closed, self.session) = (None, None, None);
+        self.frozen = None;
+        self.closed = None;
+        self.session = None;
         let archiving = async {
             end_senders(&files).await;
             if !leaves_archiver {

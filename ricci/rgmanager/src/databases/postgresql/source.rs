@@ -103,7 +103,8 @@ impl Files {
     /// that has none since the last promotion recovers in single-user mode. The data must be marked as unfinished.
     pub(super) async fn recover_alone(&self) -> DriverResult<()> {
         folder::remove(self.layout.data.join("standby.signal")).await?;
-        let (program, data) = (self.program("postgres"), self.data());
+        let program = self.program("postgres");
+        let data = self.data();
         let config = format!("config_file={}", word(&self.run.join("postgresql.conf")));
         let command = [program.as_str(), "--single", "-F", "-D", &data, "-c", &config, "template1"];
         self.account.run_long(&command, |line| Ok(line.contains("LOG: "))).await
@@ -111,8 +112,10 @@ impl Files {
 
     /// The server must have been stopped cleanly. Its next start syncs all files, so this does not.
     pub(super) async fn rewind(&self, ctx: &Context, source: &NodeName) -> DriverResult<()> {
-        let (config, connection) = (word(&self.run.join("postgresql.conf")), self.connection(ctx, source));
-        let (program, data) = (self.program("pg_rewind"), self.data());
+        let config = word(&self.run.join("postgresql.conf"));
+        let connection = self.connection(ctx, source);
+        let program = self.program("pg_rewind");
+        let data = self.data();
         let options = ["--config-file", &config, "--source-server", &connection, "--progress", "--no-sync"];
         let command: Vec<&str> = [program.as_str(), "-D", &data].into_iter().chain(options).collect();
         self.account.run_long(&command, |line| Ok(progress(line).is_some())).await?;
@@ -163,7 +166,9 @@ impl Files {
 
     pub(super) async fn copy(&self, ctx: &Context, source: &NodeName, into: &Path) -> DriverResult<()> {
         self.account.create_folder(into)?;
-        let (program, target, connection) = (self.program("pg_basebackup"), word(into), self.connection(ctx, source));
+        let program = self.program("pg_basebackup");
+        let target = word(into);
+        let connection = self.connection(ctx, source);
         let options = ["--checkpoint=fast", "--wal-method=stream", "--progress", "--no-password", "--no-manifest"];
         let mappings = self.map_tablespaces(&connection).await?;
         let log = self.prepare_log_folder().await?.map(|folder| format!("--waldir={}", word(&folder)));

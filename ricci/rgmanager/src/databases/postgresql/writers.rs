@@ -23,7 +23,8 @@ pub(super) fn others() -> String {
 pub(super) fn update(obsolete: &str, surveyed: &[String]) -> String {
     // Those of ICU's collators are much higher.
     let glibc = surveyed.iter().find(|version| version.starts_with("2.")).map(|version| format!("c{version}"));
-    let (obsolete, glibc) = (escape_literal(obsolete), escape_literal(&glibc.unwrap_or_default()));
+    let obsolete = escape_literal(obsolete);
+    let glibc = escape_literal(&glibc.unwrap_or_default());
     format!(
         "{TABLES}, wanted as (table writers except select string_to_table({obsolete}, ' ') union table own \
         union select string_to_table({glibc}, ' ')) \

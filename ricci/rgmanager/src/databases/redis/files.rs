@@ -99,7 +99,8 @@ impl Files {
 
     /// Writes the certificates of the copies, and returns their paths.
     pub(super) async fn certificates(&self, logins: &Logins) -> DriverResult<Tls> {
-        let (mut derived, own) = (self.derived.lock().await, logins.clone());
+        let mut derived = self.derived.lock().await;
+        let own = logins.clone();
         let contents = match derived.take().filter(|(known, _)| known == logins) {
             Some((_, contents)) => contents,
             None => off_loop(move || own.certificates()).await?,
@@ -112,7 +113,9 @@ impl Files {
 
     /// The settings of cluster.conf with which the server would start, and why the others are left out.
     pub(super) async fn accepted(&self, database: &Database) -> (BTreeMap<String, String>, Option<String>) {
-        let (mut accepted, mut ignored, in_force) = (BTreeMap::new(), Vec::new(), self.in_force());
+        let mut accepted = BTreeMap::new();
+        let mut ignored = Vec::new();
+        let in_force = self.in_force();
         for (name, value) in &database.settings {
             let name = name.to_ascii_lowercase();
             let refusal = match settings::objection(&name, value) {
@@ -130,7 +133,8 @@ impl Files {
 
     /// Redis has no option that tests a configuration. Without a port, it reads the configuration and ends.
     async fn refusal(&self, setting: &BTreeMap<String, String>) -> Option<String> {
-        let (program, config) = (self.layout.program("server"), format!("{}port 0\n", settings::lines(setting)));
+        let program = self.layout.program("server");
+        let config = format!("{}port 0\n", settings::lines(setting));
         let said = self.account.run(&[&program, "-"], &config, COMMAND_WAIT).await.err()?;
         let (_, complaint) = said.split_once(">>> '")?;
         Some(complaint.split_once("' ").map_or(complaint, |(_, why)| why).to_owned())
@@ -154,7 +158,8 @@ impl Files {
             if self.layout.has_log() { "yes" } else { "no" },
             settings::password_rule(&password),
         );
-        let (program, config) = (self.layout.program("server"), self.generate("server.conf", &config)?);
+        let program = self.layout.program("server");
+        let config = self.generate("server.conf", &config)?;
         let user = format!("User={}", self.layout.name);
         let properties = [user.as_str(), "LimitNOFILE=65535", "UMask=0077", "NoNewPrivileges=yes"];
         unit::start(&self.unit, &properties, &[&program, &config]).await
@@ -163,7 +168,8 @@ impl Files {
     /// Renames an append-only file that the distribution's server no longer wrote. It would hide the snapshot.
     pub(super) fn set_stale_log_aside(&self) -> DriverResult<()> {
         let changed = |path: &PathBuf| path.metadata().and_then(|about| about.modified()).ok();
-        let (folder, single) = (self.layout.log_folder(), self.layout.data.join(self.layout.names()[1].1));
+        let folder = self.layout.log_folder();
+        let single = self.layout.data.join(self.layout.names()[1].1);
         let logged = entries(&folder).iter().chain([&single]).filter_map(changed).max();
         if self.layout.uses_log() || changed(&self.layout.snapshot()) <= logged {
             return Ok(());
@@ -177,9 +183,11 @@ impl Files {
     /// The command of a client that is logged in at `source`. The password is in no list of arguments.
     async fn client(&self, ctx: &Context, source: &NodeName, redirection: &str) -> DriverResult<Vec<String>> {
         let logins = Logins::of(ctx)?;
-        let (tls, password) = (self.certificates(&logins).await?, self.generate(REPLICATOR, &logins.replication)?);
+        let tls = self.certificates(&logins).await?;
+        let password = self.generate(REPLICATOR, &logins.replication)?;
         let script = format!("REDISCLI_AUTH=$(cat \"$0\"); export REDISCLI_AUTH; exec \"$@\" {redirection}");
-        let (program, host) = (self.layout.program("cli"), ctx.host(source));
+        let program = self.layout.program("cli");
+        let host = ctx.host(source);
         let port = settings::replication_port(ctx.job.database.port).to_string();
         let words: [&str; 18] = [
             "sh",

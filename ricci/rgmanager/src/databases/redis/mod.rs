@@ -157,7 +157,10 @@ impl Redis {
     }
 
     async fn launch(&mut self, files: &Files, lines: &str, record: PositionRecord) -> DriverResult<ServerInfo> {
-        (self.is_down, self.needs_restart, self.session, self.unsynced) = (false, false, None, None);
+        self.is_down = false;
+        self.needs_restart = false;
+        self.session = None;
+        self.unsynced = None;
         let title = settings::line(TITLE, &TermRecord::at_start(record).to_string());
         files.launch(&format!("{lines}{title}")).await?;
         self.until(files, |_| true).await
@@ -294,7 +297,8 @@ impl Server for Redis {
     }
 
     async fn start(&mut self, ctx: &Context) -> DriverResult<()> {
-        let (files, logins) = (self.files(&ctx.job.database).await?, Logins::of(ctx)?);
+        let files = self.files(&ctx.job.database).await?;
+        let logins = Logins::of(ctx)?;
         let (accepted, warning) = files.accepted(&ctx.job.database).await;
         ctx.warn(warning);
         files.set_in_force(&accepted)?;
@@ -385,7 +389,8 @@ impl Server for Redis {
         if self.configured.as_ref() == Some(&wanted) {
             return Ok(());
         }
-        let (files, logins) = (self.files(&ctx.job.database).await?, &wanted.1);
+        let files = self.files(&ctx.job.database).await?;
+        let logins = &wanted.1;
         self.configured = None;
         let tls = files.certificates(logins).await?;
         let [client, replication] = [&logins.client, &logins.replication].map(|it| settings::password_rule(it));
@@ -396,7 +401,8 @@ impl Server for Redis {
             &["CONFIG", "SET", "tls-cert-file", &tls.own, "tls-key-file", &tls.own, "tls-ca-cert-file", &tls.trusted],
         ];
         self.ask(&files, &commands).await?;
-        let ((accepted, warning), mut in_force) = (files.accepted(&ctx.job.database).await, files.in_force());
+        let (accepted, warning) = files.accepted(&ctx.job.database).await;
+        let mut in_force = files.in_force();
         ctx.warn(warning);
         for (name, value) in &accepted {
             if in_force.get(name) != Some(value) && self.ask(&files, &[&["CONFIG", "SET", name, value]]).await.is_ok() {
@@ -416,7 +422,9 @@ impl Server for Redis {
     }
 
     async fn follow(&mut self, ctx: &Context, source: &NodeName) -> DriverResult<FollowAbility> {
-        let (files, host, term) = (self.files(&ctx.job.database).await?, ctx.host(source), ctx.job.term);
+        let files = self.files(&ctx.job.database).await?;
+        let host = ctx.host(source);
+        let term = ctx.job.term;
         // The stream may be down because the replication password has changed.
         self.configure(ctx).await?;
         // Redis connects again by itself, and a transfer must not be interrupted.
@@ -429,7 +437,8 @@ impl Server for Redis {
             files.ask_source(ctx, source).await.and_then(|it| ctx.refuse_newer(source, it.version()).map(|()| it));
         let fit = theirs.map_or_else(FollowAbility::Later, |theirs| theirs.fit(own.record(), term));
         if matches!(fit, FollowAbility::Follows { .. }) {
-            let (title, port) = (own.next_title(term).to_string(), settings::replication_port(ctx.job.database.port));
+            let title = own.next_title(term).to_string();
+            let port = settings::replication_port(ctx.job.database.port);
             let port = port.to_string();
             self.ask(&files, &[&["CONFIG", "SET", TITLE, &title], &["REPLICAOF", &host, &port]]).await?;
         }
@@ -441,7 +450,8 @@ impl Server for Redis {
     }
 
     async fn copy(&mut self, ctx: &Context, source: &NodeName, into: &Path) -> DriverResult<()> {
-        let (files, begun) = (self.files(&ctx.job.database).await?, Instant::now());
+        let files = self.files(&ctx.job.database).await?;
+        let begun = Instant::now();
         let theirs = loop {
             match files.ask_source(ctx, source).await {
                 Ok(theirs) if theirs.is_primary() => break theirs,

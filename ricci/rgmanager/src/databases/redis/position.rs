@@ -163,7 +163,8 @@ impl ServerInfo {
 
     /// Whether a frozen standby may follow this server. Redis would replace the standby's data without a check.
     pub(super) fn fit(&self, own: PositionRecord, term: u64) -> FollowAbility {
-        let (PositionRecord { position, is_exact }, fork) = (own, self.title.before.position);
+        let PositionRecord { position, is_exact } = own;
+        let fork = self.title.before.position;
         if !self.leads(term) {
             FollowAbility::Later("it is not promoted".into())
         } else if position.timeline == term || (is_exact && position.timeline == fork.timeline && position <= fork) {
@@ -178,8 +179,11 @@ impl ServerInfo {
         let follower = |(name, line): &(String, String)| {
             name.strip_prefix("slave")?.parse::<u32>().ok()?;
             let field = |name: &str| line.split(',').find_map(|it| it.strip_prefix(name)?.strip_prefix('='));
-            let (saved, silent) = (field("offset")?.parse::<u64>().ok()?, field("lag")?.parse::<u64>().ok()?);
-            (field("state")? == "online" && silent <= SILENT_SECONDS).then_some(())?;
+            let saved = field("offset")?.parse::<u64>().ok()?;
+            let silent = field("lag")?.parse::<u64>().ok()?;
+            if field("state")? != "online" || silent > SILENT_SECONDS {
+                return None;
+            }
             // The offset is 0 until the first report.
             let lag_bytes = (saved > 0 || self.offset() == 0).then(|| self.offset().saturating_sub(saved));
             let lag_us = (silent > 1).then_some(silent * 1_000_000).or((lag_bytes == Some(0)).then_some(0));

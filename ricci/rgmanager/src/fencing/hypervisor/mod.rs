@@ -45,7 +45,8 @@ pub(crate) async fn watch_hosts(
     let mut hosts = BTreeMap::new();
     loop {
         let devices = devices_of(&confs.borrow());
-        let (mut lists, mut pause) = (BTreeMap::new(), Duration::ZERO);
+        let mut lists = BTreeMap::new();
+        let mut pause = Duration::ZERO;
         for (node, device) in &devices {
             if !lists.contains_key(&device.device) {
                 let found = list(&agents, device).await;

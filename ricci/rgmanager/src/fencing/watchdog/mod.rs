@@ -152,7 +152,8 @@ impl Watchdog {
             ),
         };
         let prepared = found.prepare(&armed.device, settings.timeout_s).and_then(|timeout_s| {
-            let (path, driver) = (found.path.display().to_string(), found.driver.clone());
+            let path = found.path.display().to_string();
+            let driver = found.driver.clone();
             let device = WatchdogDevice {
                 path,
                 driver,
@@ -169,7 +170,9 @@ impl Watchdog {
         }
         let device = prepared?;
         if self.fencing.as_ref() != Some(&device) {
-            let (path, driver, seconds) = (&device.path, &device.driver, device.timeout_ms / 1000);
+            let path = &device.path;
+            let driver = &device.driver;
+            let seconds = device.timeout_ms / 1000;
             tracing::info!("watchdog {path} ({driver}) enabled as a fence method, with a timeout of {seconds} s");
         }
         self.fencing = Some(device);
@@ -214,7 +217,9 @@ impl Watchdog {
     }
 
     fn fail(&mut self, why: UnusableReason) {
-        (self.fencing, self.unfit, self.is_outdated) = (None, Some(why), true);
+        self.fencing = None;
+        self.unfit = Some(why);
+        self.is_outdated = true;
     }
 
     fn may_feed(&self, now: Instant) -> bool {

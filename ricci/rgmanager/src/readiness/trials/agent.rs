@@ -39,7 +39,8 @@ impl Step<'_> {
         };
         let mut environment: Vec<_> =
             program.environment.iter().map(|(name, value)| (name.as_str(), OsString::from(value))).collect();
-        let (path, mut line) = (program.path.to_string_lossy(), Vec::new());
+        let path = program.path.to_string_lossy();
+        let mut line = Vec::new();
         let lacks_address = !is_self_contained && self.needs_address(spec);
         if !is_self_contained {
             // This agent runs the test of nginx, which listens on its ports.

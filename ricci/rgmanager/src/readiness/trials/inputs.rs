@@ -168,7 +168,8 @@ impl Step<'_> {
 
     /// `None`: they cannot be listed.
     async fn collect_inputs(&mut self, user: Option<&[String; 2]>, words: &[&str]) -> Option<()> {
-        let (program, line) = (words.first()?.rsplit('/').next()?, words.join(" "));
+        let program = words.first()?.rsplit('/').next()?;
+        let line = words.join(" ");
         let has_own = words.iter().any(|word| ["-c", "-f", "-s"].contains(word) || word.starts_with("--defaults-file"));
         let defaults = DEFAULTS.iter().filter(|(names, _)| names.contains(&program) && !has_own).flat_map(|it| it.1);
         let mut all = named(&line).0;
@@ -184,7 +185,8 @@ impl Step<'_> {
             read.extend(std::mem::replace(&mut unread, included));
         }
         all.retain(|path| !self.is_stored(path));
-        let (listed, mut bytes) = (shell(user, INSPECT, all.iter().collect()).await?, 0);
+        let listed = shell(user, INSPECT, all.iter().collect()).await?;
+        let mut bytes = 0;
         for (path, rights) in rights(&listed).filter(|(path, _)| !path.contains(['*', '?', '[', '\\'])) {
             // Such as index.html.bak.
             let is_leftover =

@@ -135,7 +135,8 @@ impl Trial {
     }
 
     async fn check(&self, outcome: &mut TrialOutcome) {
-        let (resources, mut is_preceded) = (start_order(&self.service), !self.service.depend.is_empty());
+        let resources = start_order(&self.service);
+        let mut is_preceded = !self.service.depend.is_empty();
         // The service starts without its non-critical resources.
         let is_optional = resources.iter().any(|resource| resource.isolation.independent_subtree == 2);
         for resource in resources {

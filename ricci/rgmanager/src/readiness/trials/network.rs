@@ -76,7 +76,8 @@ impl Trial {
             return;
         }
         let listed = run("ss", &["--no-header", "--listening", "--numeric", "--processes", "--tcp", "--udp"]).await;
-        let (listed, marks) = (listed.map(|ended| ended.stdout).unwrap_or_default(), self.process_marks());
+        let listed = listed.map(|ended| ended.stdout).unwrap_or_default();
+        let marks = self.process_marks();
         let (own, others): (Vec<&str>, Vec<&str>) =
             listed.lines().partition(|line| marks.iter().any(|mark| line.contains(mark)));
         match &self.role {
@@ -91,7 +92,8 @@ impl Trial {
                 outcome.add(self.foreign_listener(needs));
             }
             Role::Owner(standbys) => {
-                (outcome.needs.tcp, outcome.needs.udp) = (sockets(&own, "tcp"), sockets(&own, "udp"));
+                outcome.needs.tcp = sockets(&own, "tcp");
+                outcome.needs.udp = sockets(&own, "udp");
                 // Programs can share a UDP port, as for multicast DNS.
                 let shared = sockets(&others, "udp");
                 outcome.needs.udp.retain(|(_, port)| shared.iter().all(|(_, other)| other != port));

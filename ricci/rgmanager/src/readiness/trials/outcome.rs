@@ -108,7 +108,8 @@ impl TrialOutcome {
     pub(crate) fn add(&mut self, found: impl IntoIterator<Item = TrialCheck>) {
         let mut all: Vec<TrialCheck> = self.checks.take().into_iter().flatten().chain(found).collect();
         all.sort_by_key(|it| (it.state, !it.is_certain, it.is_compared(), it.code != CheckCode::Whole));
-        let (mut kept, mut has_more): (Vec<TrialCheck>, bool) = (Vec::new(), false);
+        let mut kept: Vec<TrialCheck> = Vec::new();
+        let mut has_more: bool = false;
         for found in all {
             let is_new = kept.iter().all(|known| known.text != found.text);
             let has_room = kept.iter().filter(|known| known.state == found.state).count() < RESULTS_MAX;
@@ -169,7 +170,8 @@ impl TrialOutcome {
 
     /// The results of this node, the most serious first. `owner`: the outcome there, which may be this one.
     pub(crate) fn results(&self, node: &NodeName, owner: Option<&Self>) -> Vec<CheckResult> {
-        let (mut all, owner) = (self.found(), owner.filter(|owner| owner.is_complete()));
+        let mut all = self.found();
+        let owner = owner.filter(|owner| owner.is_complete());
         if self.checks.is_none() {
             all.extend(owner.iter().flat_map(|owner| owner.blocked_ports(node)).map(|port| blocked(node, port)));
             all.push(TrialCheck::skipped(

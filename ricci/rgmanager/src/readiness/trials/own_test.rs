@@ -62,7 +62,8 @@ impl Step<'_> {
             None => return self.skip_own_test(name),
         };
         let wrapper = beyond_test::wrapper(program);
-        let (line, begun) = (Vec::from_iter(wrapper.iter().chain(&test.words).map(String::as_str)), Instant::now());
+        let line = Vec::from_iter(wrapper.iter().chain(&test.words).map(String::as_str));
+        let begun = Instant::now();
         let TestResult { code, output, lacks_mounts } = match Box::pin(self.run_as_unit(launch, &line)).await {
             Ok(tested) if tested.code == NOT_INSTALLED && test.words[0] != start.program => {
                 return self.skip_configuration(name, sentence!("the program for its test is not installed"));
@@ -120,10 +121,8 @@ impl Step<'_> {
         };
         let passwords = Settings::of_units(vec![unit.to_owned()]).passwords(LIMIT).await;
         let passwords = passwords.with_earlier(self.passwords.clone().unwrap_or_default());
-        let (cause, command) = (
-            cause(&passwords.hide(&lines.join("\n")), Operation::Start),
-            commands::line(["cat", &file.to_string_lossy()]),
-        );
+        let cause = cause(&passwords.hide(&lines.join("\n")), Operation::Start);
+        let command = commands::line(["cat", &file.to_string_lossy()]);
         sentence!("{cause} (for the full message, run on that node: {command})", cause, command)
     }
 }

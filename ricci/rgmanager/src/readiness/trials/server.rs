@@ -19,7 +19,9 @@ impl Step<'_> {
     async fn units(&mut self, name: &str) -> Result<(), BusError> {
         let bus = &mut Bus::at(&self.trial.places.systemd);
         let server = Box::pin(Server::read(bus, name)).await?;
-        let (started, was_preceded, mut is_preceded) = (server.started_units(), self.is_preceded, false);
+        let started = server.started_units();
+        let was_preceded = self.is_preceded;
+        let mut is_preceded = false;
         for unit in server.units() {
             if started.contains(&unit.id) {
                 // A group provides nothing for its own parts.

@@ -57,7 +57,8 @@ fn user_and_environment(launch: &Launch) -> Vec<String> {
 impl Step<'_> {
     /// Also returns whether a mount with files is left out. systemd would create a missing mount point.
     async fn mounts(&self, launch: &Launch) -> (Vec<String>, bool) {
-        let (mut all, mut lacks_one) = (Vec::new(), false);
+        let mut all = Vec::new();
+        let mut lacks_one = false;
         all.extend(launch.protect_home.iter().map(|value| format!("-pProtectHome={value}")));
         all.extend(launch.inaccessible.iter().map(|path| format!("-pInaccessiblePaths={}", quoted(path))));
         for folder in &launch.temporary_folders {

@@ -20,7 +20,8 @@ fn conditions(all: &[Condition]) -> Vec<String> {
     let met: Vec<bool> = all.iter().filter(|it| is_of_cluster(it)).filter_map(group).collect();
     let open = all.iter().filter(|it| !is_of_cluster(it) && group(it).is_none_or(|group| !met.contains(&group)));
     let line = |Condition { name, is_alternative, is_negated, operand }: &Condition| {
-        let (bar, not) = (if *is_alternative { "|" } else { "" }, if *is_negated { "!" } else { "" });
+        let bar = if *is_alternative { "|" } else { "" };
+        let not = if *is_negated { "!" } else { "" };
         format!("{name}={bar}{not}{}", operand.replace('%', "%%"))
     };
     open.map(line).collect()
@@ -76,7 +77,8 @@ impl Step<'_> {
             return Ok(());
         }
         self.started = unit.active_since().or(self.started);
-        let (launch, unit) = (&bus.launch(&unit.id).await?, unit.id.as_str());
+        let launch = &bus.launch(&unit.id).await?;
+        let unit = unit.id.as_str();
         let is_special = |name: &&String| {
             !name.ends_with(".slice") && !name.ends_with(".target") && !["-.mount", "tmp.mount"].contains(&&***name)
         };

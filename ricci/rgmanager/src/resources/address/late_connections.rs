@@ -106,7 +106,8 @@ fn connection_request(packet: &[u8], address: Ipv4Addr) -> Option<Vec<u8>> {
 
 /// RFC 9293: over both addresses, the protocol, the length, and the segment without its checksum.
 fn tcp_checksum(packet: &[u8], header: usize) -> u16 {
-    let (addresses, segment) = (&packet[12..20], &packet[header..]);
+    let addresses = &packet[12..20];
+    let segment = &packet[header..];
     let mut sum = u32::from(TCP) + u32::try_from(segment.len()).unwrap_or_default();
     for (at, pair) in addresses.chunks(2).chain(segment.chunks(2)).enumerate() {
         // The addresses take four 16-bit words before the segment, whose ninth word is the checksum.

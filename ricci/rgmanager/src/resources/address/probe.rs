@@ -109,7 +109,8 @@ pub async fn taken_addresses(ping: &Path, next: &str, present: Option<&str>) -> 
     let of_nodes = node_addresses(&next).await;
     let mut looks = JoinSet::new();
     for (address, used) in new.into_iter().take(ADDRESSES_MAX) {
-        let (ping, node) = (ping.to_owned(), of_nodes.get(&address).cloned());
+        let ping = ping.to_owned();
+        let node = of_nodes.get(&address).cloned();
         looks.spawn(async move {
             match node {
                 Some(node) => Some(used.of_node(address, &node)),

@@ -255,7 +255,9 @@ struct Listener {
 impl Listener {
     /// Also returns which sources are available on this node.
     fn new(shared: Arc<WatchState>, notices: mpsc::Sender<ResourceNotice>) -> (Self, Vec<Watch>) {
-        let (netlink, mounts, processes) = (Netlink::open(), Mounts::open(), Processes::open());
+        let netlink = Netlink::open();
+        let mounts = Mounts::open();
+        let processes = Processes::open();
         let pidfd = processes.as_ref().map_err(ToString::to_string).and_then(|_| processes::pidfd_works());
         let sources = vec![
             Watch::of(Source::Processes, &pidfd),

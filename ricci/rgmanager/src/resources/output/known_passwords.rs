@@ -30,7 +30,8 @@ impl KnownPasswords {
 
     /// Earlier passwords stay, because the running server may still have them.
     fn add(&self, settings: &Settings, found: Option<Passwords>) {
-        let (mut all, now) = (lock(&self.0), Instant::now());
+        let mut all = lock(&self.0);
+        let now = Instant::now();
         let known = match (found, all.remove(settings).and_then(|(_, earlier)| earlier)) {
             (Some(found), Some(earlier)) => Some(found.with_earlier(earlier)),
             (found, earlier) => found.or(earlier),

@@ -45,7 +45,8 @@ impl Agent {
         let mut check = plan::plan(id, &Run { operation: Operation::Monitor, ..run.clone() }, is_probe, times)?;
         let instance = replicated::instance(resource).to_owned();
         // All processes belong to the copy, whichever action has started them.
-        (check.resource, check.agent_instance) = (replicated::copy_name(&resource.name), Some(instance.clone()));
+        check.resource = replicated::copy_name(&resource.name);
+        check.agent_instance = Some(instance.clone());
         Ok(Self {
             context: Arc::clone(context),
             instance,
@@ -67,12 +68,14 @@ impl Agent {
 
     /// `kernel_events`: the variables of a notification, without their prefix.
     fn spec(&self, action: &'static str, notice: &BTreeMap<String, String>) -> RunSpec {
-        let (mut spec, view) = (RunSpec { action: Some(action), ..self.check.clone() }, self.context.view());
+        let mut spec = RunSpec { action: Some(action), ..self.check.clone() };
+        let view = self.context.view();
         if action != "monitor" {
             spec.operation = if matches!(action, "start" | "promote") { Operation::Start } else { Operation::Stop };
             spec.timeout_told_ms = self.timeouts_ms.get(action).copied().unwrap_or(spec.timeout_told_ms);
             spec.timeout_ms = spec.timeout_ms.map(|_| spec.timeout_told_ms);
-            (spec.interval_ms, spec.depth) = (0, 0);
+            spec.interval_ms = 0;
+            spec.depth = 0;
         }
         spec.variables.extend(clone_variables(view.count(&self.instance)));
         spec.variables.extend(view.name().map(|node| meta("on_node", node)));

@@ -81,7 +81,9 @@ impl Replicas {
     /// Like `Runs::start`. `Err`: the result of a run that cannot be attempted.
     pub(crate) fn start(&self, id: RunId, run: &Run, is_probe: bool, times: &Times) -> Result<(), RunResult> {
         let agent = Agent::new(&self.context, id, run, is_probe, times)?;
-        let (part, operation, name) = (replicated::part(&run.resource), run.operation, run.resource.name.clone());
+        let part = replicated::part(&run.resource);
+        let operation = run.operation;
+        let name = run.resource.name.clone();
         self.context.runs.start_with((id, is_probe), agent.check.settings(), |abort| async move {
             let agent = agent.aborted_by(abort);
             let finished = match (part, operation) {
@@ -132,7 +134,8 @@ impl Replicas {
         done: Option<ReplicaMessage>,
         times: &Times,
     ) {
-        let (context, run) = (Arc::clone(&self.context), self.view.borrow().check_of(instance));
+        let context = Arc::clone(&self.context);
+        let run = self.view.borrow().check_of(instance);
         let agent = run.and_then(|run| Agent::new(&context, RunId(context.new_id()), &run, false, times).ok());
         while self.notifications.try_join_next().is_some() {}
         self.notifications.spawn(async move {
@@ -168,7 +171,8 @@ impl Context {
 
     /// Returns when all members have the attribute. A failure must not keep an agent from stopping its server.
     async fn set(&self, change: AttributeChange) {
-        let (name, (reply, answer)) = (change.name.clone(), oneshot::channel());
+        let name = change.name.clone();
+        let (reply, answer) = oneshot::channel();
         self.send(ReplicaRequest::Set(change, reply)).await;
         match tokio::time::timeout(DELIVERY_LIMIT, answer).await {
             Ok(Ok(Err(why))) => tracing::warn!("cannot set the attribute {name}: {why}"),
@@ -190,7 +194,8 @@ impl Context {
         }
         let id = self.new_id();
         self.unconfirmed.send_modify(|all| drop(all.insert(id, to.clone())));
-        let (mut unconfirmed, mut view) = (self.unconfirmed.subscribe(), self.view.clone());
+        let mut unconfirmed = self.unconfirmed.subscribe();
+        let mut view = self.view.clone();
         self.send(ReplicaRequest::Send(ReplicaMessage::Notify { id, instance: instance.to_owned(), to, variables }))
             .await;
         let confirmed = async {

@@ -165,7 +165,8 @@ impl Agent {
             let roles = view.roles(&self.instance).into_iter().filter(|_| self.promotes_all);
             Vec::from_iter(roles.filter(|(node, role)| *role == Role::Promoting && Some(node) != view.name()))
         };
-        let (end, mut view) = (Instant::now() + SCORE_LIMIT, self.context.view.clone());
+        let end = Instant::now() + SCORE_LIMIT;
+        let mut view = self.context.view.clone();
         loop {
             let free = timeout_at(end, async { drop(view.wait_for(|view| rivals(view).is_empty()).await) });
             match self.abort.run_until_cancelled(free).await {

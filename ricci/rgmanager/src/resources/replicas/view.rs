@@ -33,7 +33,8 @@ pub(super) struct Notice<'a> {
 
 impl View {
     pub(crate) fn of(engine: &Engine, me: NodeId) -> Self {
-        let (conf, state) = (engine.conf(), engine.replicated());
+        let conf = engine.conf();
+        let state = engine.replicated();
         let promoting = conf.into_iter().flat_map(|conf| &conf.services).filter(|service| service.promotes());
         let is_foreign = |name: &ServiceName| {
             state.and_then(|state| state.services.get(name)).is_some_and(|record| record.owner != Some(me))
@@ -131,8 +132,8 @@ impl View {
         let roles = self.roles(instance);
         let with =
             |wanted: fn(Role) -> bool| roles.iter().filter(|(_, role)| wanted(**role)).map(|(node, _)| node).collect();
-        let (promoted, unpromoted): (Vec<_>, Vec<_>) =
-            (with(|it| it == Role::Promoted), with(|it| it != Role::Promoted));
+        let promoted: Vec<_> = with(|it| it == Role::Promoted);
+        let unpromoted: Vec<_> = with(|it| it != Role::Promoted);
         let inactive = available.iter().copied().filter(|node| !roles.contains_key(*node)).collect();
         let of_action = |action| (action, Vec::from_iter((action == notice.action).then_some(notice.node)));
         let lists = [

@@ -142,11 +142,13 @@ impl DropIns {
 
     /// Returns whether anything changed. An unreadable server keeps its drop-ins, and gets those of its named unit.
     async fn renew(&self, places: &SystemPaths, wanted: &DropInSpec, faults: &mut Faults) -> bool {
-        let (orders, guards) = (existing(&places.unit_drop_ins, FILE), existing(&places.unit_guards, GUARD_FILE));
+        let orders = existing(&places.unit_drop_ins, FILE);
+        let guards = existing(&places.unit_guards, GUARD_FILE);
         let mut bus = Bus::at(&places.systemd);
         let mut all = Vec::new();
         for configured in &wanted.servers {
-            let (name, mark) = (&configured.unit, heading(&configured.unit));
+            let name = &configured.unit;
+            let mark = heading(&configured.unit);
             let marked = orders.iter().chain(&guards).filter(|(_, content)| content.starts_with(&mark));
             let known: Vec<String> = [name].into_iter().chain(marked.map(|(unit, _)| unit)).cloned().collect();
             let server = Server::read_again(&mut bus, name, &known).await.unwrap_or_else(|error| {
@@ -205,7 +207,8 @@ async fn ordered_after_daemon(
     bus: &mut Bus,
     all: &[(&ConfiguredServer, Server)],
 ) -> Result<BTreeSet<String>, BusError> {
-    let (mut later, mut open) = (BTreeSet::new(), vec![OWN_UNIT.to_owned()]);
+    let mut later = BTreeSet::new();
+    let mut open = vec![OWN_UNIT.to_owned()];
     while let Some(name) = open.pop().filter(|_| later.len() < UNITS_MAX) {
         if name != "shutdown.target" && later.insert(name.clone()) {
             open.extend(bus.unit(&name).await?.before);

@@ -24,7 +24,8 @@ impl Jobs<'_> {
 
     /// Runs a command that waits for the jobs. `None`: they were canceled, see `cancel_held`.
     pub(crate) async fn unless_held<T>(&self, call: impl Future<Output = T>) -> Option<T> {
-        let (mut call, mut is_canceled) = (Box::pin(call), false);
+        let mut call = Box::pin(call);
+        let mut is_canceled = false;
         loop {
             match tokio::time::timeout(HELD_POLL, &mut call).await {
                 Ok(ended) => return Some(ended).filter(|_| !is_canceled),

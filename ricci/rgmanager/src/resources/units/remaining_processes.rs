@@ -38,7 +38,8 @@ impl ProcessCleanup<'_> {
 
     /// Sends the signals to each process that it sees.
     async fn wait(&self, limit: Duration, signals: &[Signal]) -> Vec<u32> {
-        let (begun, mut seen) = (Instant::now(), BTreeSet::new());
+        let begun = Instant::now();
+        let mut seen = BTreeSet::new();
         loop {
             let left = cgroup::processes(&self.cgroup);
             if left.is_empty() || begun.elapsed() >= limit {

@@ -88,8 +88,9 @@ impl<'a> Resource<'a> {
     ) -> ProcessResult {
         let turn = Arc::clone(lock(&servers.turns).entry(name.to_owned()).or_default());
         let _turn = turn.lock().await;
-        let (bus, record, begun) =
-            (Bus::at(&places.systemd), ServerRecord::load(&places.servers, name), Instant::now());
+        let bus = Bus::at(&places.systemd);
+        let record = ServerRecord::load(&places.servers, name);
+        let begun = Instant::now();
         let mut this = Self { name, spec, places, servers, abort, bus, saved: record.clone(), record, begun };
         let outcome = match spec.operation {
             Operation::Start => Box::pin(this.start()).await,
@@ -159,7 +160,8 @@ impl<'a> Resource<'a> {
     }
 
     async fn start_main(&mut self, server: &Server, verb: &str) -> StepOutcome {
-        let (before, mut tries) = (server.main(), 0);
+        let before = server.main();
+        let mut tries = 0;
         loop {
             let limit = self.left(server.limit(Transition::Start));
             let ended = self.job(verb, &[&before.id], limit).await.ok_or_else(|| self.too_late())?;

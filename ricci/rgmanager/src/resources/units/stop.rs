@@ -35,7 +35,8 @@ fn stop_order(units: Vec<&Unit>) -> Vec<&str> {
 impl Resource<'_> {
     pub(super) async fn stop(&mut self) -> StepOutcome {
         let before = self.read().await?;
-        let (mut server, mut output) = (before.clone(), String::new());
+        let mut server = before.clone();
+        let mut output = String::new();
         for _ in 0..TRIES {
             if !server.is_present(self.spec.allows_leftovers) {
                 break;

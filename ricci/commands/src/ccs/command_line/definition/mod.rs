@@ -66,14 +66,17 @@ const SPACE: Key = key("space", "NODE/PLACE,...", "A volume group, a disk, or th
 
 /// The first `N` options of all topics, and how many there are in all.
 const fn first_options<const N: usize>() -> ([OptionDefinition; N], usize) {
-    let (mut first, mut count, mut topics) = ([HELP; N], 0, TOPICS);
+    let mut first = [HELP; N];
+    let mut count = 0;
+    let mut topics = TOPICS;
     while let [topic, later @ ..] = topics {
         let mut options = topic.options;
         while let [option, rest @ ..] = options {
             if count < N {
                 first[count] = *option;
             }
-            (count, options) = (count + 1, rest);
+            count += 1;
+            options = rest;
         }
         topics = later;
     }

@@ -39,7 +39,8 @@ impl Files {
 
     /// The server must be down.
     pub(in crate::databases::postgresql) fn hold_unarchived(&self, database: &Database) {
-        let (data, names) = (&self.layout.data, self.unarchived());
+        let data = &self.layout.data;
+        let names = self.unarchived();
         let (timeline, own) = self.last_history();
         // Restored data archives its files when it is promoted.
         if names.is_empty()
@@ -107,7 +108,8 @@ impl Files {
 impl Pgbackrest {
     /// Archives the held files, oldest first.
     pub(super) async fn drain_backlog(&self) -> DriverResult<()> {
-        let (files, backlog) = (&self.files, folder(&self.files.layout.data));
+        let files = &self.files;
+        let backlog = folder(&self.files.layout.data);
         // A copy that follows nobody may have a history that the cluster has given up.
         if !backlog.exists() || !self.may_archive() || (files.part() == ConfiguredRole::Frozen && !files.is_cramped()) {
             return Ok(());

@@ -265,7 +265,8 @@ impl Archive {
 
     fn line(&self, timeline: u64) -> TimelinePath<'_> {
         // After a restore to a time before a failover, PostgreSQL still lists that failover, and then an earlier fork.
-        let (mut forks, mut end) = (history::forks(self.history(timeline)), u64::MAX);
+        let mut forks = history::forks(self.history(timeline));
+        let mut end = u64::MAX;
         for (_, fork) in forks.iter_mut().rev() {
             end = end.min(*fork);
             *fork = end;
@@ -327,7 +328,8 @@ impl Archive {
             self.backups.iter().position(|it| it == found)
         };
         // After a restore, the present history may build on an older one.
-        let (then, now) = (best(self.line_at(since), since)?, best(self.head(), Time(u64::MAX))?);
+        let then = best(self.line_at(since), since)?;
+        let now = best(self.head(), Time(u64::MAX))?;
         Some(&self.backups[then.min(now)].backup)
     }
 

@@ -28,8 +28,10 @@ const TURN_MS: u64 = 6 * HOUR_MS;
 const LOW_PRIORITY: [&str; 6] = ["nice", "-n10", "ionice", "-t", "-c2", "-n7"];
 
 pub(super) fn start(ctx: &Context, files: &Files) -> Task {
-    let (job, secrets) = (ctx.job.clone(), ctx.surroundings.secrets.clone());
-    let (files, reporter) = (files.clone(), ctx.reporter.clone());
+    let job = ctx.job.clone();
+    let secrets = ctx.surroundings.secrets.clone();
+    let files = files.clone();
+    let reporter = ctx.reporter.clone();
     Task(tokio::spawn(async move {
         sleep(FIRST_WAIT).await;
         let mut since = None;
@@ -58,7 +60,8 @@ async fn look(program: Pgbackrest) -> DriverResult<Pgbackrest> {
 
 /// `None` without a backup.
 fn next_test(archive: &Archive) -> Option<Time> {
-    let (verdict, head) = (&archive.verdict, archive.head());
+    let verdict = &archive.verdict;
+    let head = archive.head();
     head.backups().next()?;
     let untried = head.backups().map(|it| it.backup.finished).find(|at| !verdict.has_passed && *at > verdict.at);
     Some(untried.unwrap_or(verdict.at.plus_ms(TEST_EVERY_MS[usize::from(verdict.has_passed)])))

@@ -22,8 +22,11 @@ const ARCHIVE_EVERY: Duration = Duration::from_secs(5);
 const REPLACEMENT_USUALLY: Duration = Duration::from_secs(25);
 
 pub(super) fn start(ctx: &Context, files: &Files) -> Task {
-    let (database, secrets) = (ctx.job.database.clone(), ctx.surroundings.secrets.clone());
-    let (files, reporter, node) = (files.clone(), ctx.reporter.clone(), ctx.job.node.1.clone());
+    let database = ctx.job.database.clone();
+    let secrets = ctx.surroundings.secrets.clone();
+    let files = files.clone();
+    let reporter = ctx.reporter.clone();
+    let node = ctx.job.node.1.clone();
     Task(tokio::spawn(async move {
         let archiving = async {
             loop {

@@ -73,7 +73,8 @@ fn now() -> Time {
 pub(super) fn archive_settings(database: &Database, run: &Path, data: &Path) -> String {
     let Some(backup) = database.backup() else { return String::new() };
     let permit = word(&ownership::permit(&backup, run, data));
-    let (role, config) = (word(&run.join("role.conf")), word(&run.join(CONFIG)));
+    let role = word(&run.join("role.conf"));
+    let config = word(&run.join(CONFIG));
     let push = format!("pgbackrest --config={config} --stanza={} archive-push %p", database.name);
     let command = format!("grep -qE '^# (primary|promoting)' {role} && test -e {permit} && {push}");
     // A recycled file would overwrite its link in the backlog.
@@ -146,7 +147,8 @@ impl Postgresql {
 
     /// With backups, runs the backup scheduler beside a primary, and the deputy beside a standby.
     pub(super) fn tend_backups(&mut self, ctx: &Context, files: &Files) {
-        let (database, has_backups) = (&ctx.job.database, ctx.job.database.backup().is_some());
+        let database = &ctx.job.database;
+        let has_backups = ctx.job.database.backup().is_some();
         let is_wanted = has_backups && matches!(ctx.job.role, Role::Primary { .. });
         let previous = self.archivist.take_if(|archivist| !is_wanted || !archivist.is_for(database)).map(drop);
         self.deputy.take_if(|(job, _)| is_wanted || (&job.database, job.term) != (database, ctx.job.term));

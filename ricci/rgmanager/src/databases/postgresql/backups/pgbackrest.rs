@@ -102,7 +102,8 @@ impl Pgbackrest {
         if let Some(name) = backup.passphrase.as_deref().and_then(referred) {
             backup.passphrase = Some(secrets.read(name).map_err(text)?);
         }
-        let (stanza, config) = (database.name.clone(), files.run.join(config));
+        let stanza = database.name.clone();
+        let config = files.run.join(config);
         Ok(Self {
             files: files.clone(),
             backup,
@@ -333,10 +334,12 @@ impl Pgbackrest {
 
     async fn read(&self, options: &[&str]) -> DriverResult<Option<Archive>> {
         let Some(mut archive) = self.info().await? else { return Ok(None) };
-        let (listed, files) = (super::now(), self.list(&archive, options).await?);
+        let listed = super::now();
+        let files = self.list(&archive, options).await?;
         let mut archive = machine::atomic_files::off_loop(move || archive.read_files(&files).map(|()| archive)).await?;
         // Each file takes a process and a connection, and the newest history is nearly always needed.
-        let (id, newest) = (archive.id.clone(), archive.timelines.last().copied());
+        let id = archive.id.clone();
+        let newest = archive.timelines.last().copied();
         let ahead = async {
             let name = format!("{:08X}.history", newest?);
             self.get(&id, &name).await.ok()
@@ -406,8 +409,8 @@ impl Pgbackrest {
 
     /// pgBackRest on the repository host.
     fn remote_program(&self) -> Vec<String> {
-        let (path, stanza) =
-            (format!("--repo1-path={}", self.backup.repository.path), format!("--stanza={}", self.stanza));
+        let path = format!("--repo1-path={}", self.backup.repository.path);
+        let stanza = format!("--stanza={}", self.stanza);
         [PROGRAM, "--no-config", "--log-level-file=off", "--no-log-timestamp", &path, &stanza]
             .map(str::to_owned)
             .to_vec()
@@ -458,7 +461,8 @@ impl Pgbackrest {
         tablespaces: &Path,
         progress: impl Fn(u8),
     ) -> DriverResult<Vec<String>> {
-        let (set, data) = (format!("--set={label}"), format!("--pg1-path={}", into.data()));
+        let set = format!("--set={label}");
+        let data = format!("--pg1-path={}", into.data());
         let tablespaces = format!("--tablespace-map-all={}", word(tablespaces));
         // From 2.55 on, it would refuse a backup that does not lead to the newest timeline.
         let mut restore = self.command(&["restore", &set, &data, &tablespaces, "--target-timeline=current", VERBOSE]);

@@ -103,9 +103,12 @@ impl Pgbackrest {
 
 /// Runs beside the primary, and renews its `Writer`. The backup scheduler reports a repository that fails.
 pub(super) fn start_renewals(ctx: &Context, files: &Files) -> Task {
-    let (job, secrets, files) = (ctx.job.clone(), ctx.surroundings.secrets.clone(), files.clone());
+    let job = ctx.job.clone();
+    let secrets = ctx.surroundings.secrets.clone();
+    let files = files.clone();
     Task(tokio::spawn(async move {
-        let (lineage, configuration) = (job.lineage, Configuration::of(&job.database));
+        let lineage = job.lineage;
+        let configuration = Configuration::of(&job.database);
         let mut writer = Writer { lineage, node: job.node.1.to_string(), configuration, ..Writer::default() };
         let mut ticks = tokio::time::interval(Duration::from_millis(Writer::RENEWED_EVERY_MS));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -118,7 +121,8 @@ pub(super) fn start_renewals(ctx: &Context, files: &Files) -> Task {
                 ticks.reset_after(PERMIT_WAIT);
                 continue;
             }
-            (writer.at, writer.timeline) = (now(), row.number(3).unwrap_or(1));
+            writer.at = now();
+            writer.timeline = row.number(3).unwrap_or(1);
             if let Err(why) = program.store_writer(&writer).await {
                 tracing::debug!("database {}: cannot renew its record in the repository: {why}", job.database.name);
             }

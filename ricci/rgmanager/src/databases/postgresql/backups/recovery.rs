@@ -121,7 +121,9 @@ impl<'a> Recovery<'a> {
 
     /// Only a restore sets it.
     pub(super) async fn present_password(&self) -> Option<String> {
-        (self.purpose == ScratchPurpose::Restore).then_some(())?;
+        if self.purpose != ScratchPurpose::Restore {
+            return None;
+        }
         Box::pin(self.program.files.present_password(self.database)).await
     }
 
@@ -214,7 +216,8 @@ impl<'a> Recovery<'a> {
         if !self.options.catches_up {
             return self.archive().await;
         }
-        let (present, begun) = (&self.program.files, Instant::now());
+        let present = &self.program.files;
+        let begun = Instant::now();
         while present.postmaster().is_some() && begun.elapsed() < LAST_FILES_WAIT {
             tokio::time::sleep(SLOW_POLL / 10).await;
         }
@@ -232,7 +235,8 @@ impl<'a> Recovery<'a> {
 
     /// From now on, rgmanager takes the folder as soon as cluster.conf has the number of this restore.
     pub(super) async fn release(&self) -> DriverResult<RestoreState> {
-        let (archive, files) = (Box::pin(self.final_archive()).await?, self.files());
+        let archive = Box::pin(self.final_archive()).await?;
+        let files = self.files();
         let recovered = self.ensure(&archive, false).await?;
         let history = files.layout.data.join(history::file(recovered.timeline));
         files.account.append(&history, &history::departure(archive.head().timeline, super::now()))?;
@@ -243,7 +247,8 @@ impl<'a> Recovery<'a> {
 
     /// Restores the first of the backups that is whole.
     async fn copy_best<'p>(&self, candidates: &'p [LocatedBackup]) -> DriverResult<(&'p LocatedBackup, RestoreState)> {
-        let (mut damaged, mut failures) = (Vec::new(), Vec::new());
+        let mut damaged = Vec::new();
+        let mut failures = Vec::new();
         for placed in candidates {
             match self.copy(placed).await {
                 Ok(copied) => {
@@ -265,7 +270,8 @@ impl<'a> Recovery<'a> {
     }
 
     async fn copy(&self, placed: &LocatedBackup) -> DriverResult<RestoreState> {
-        let (files, label) = (self.files(), placed.backup.label.clone());
+        let files = self.files();
+        let label = placed.backup.label.clone();
         self.remove().await?;
         files.account.create_folder(&files.layout.data)?;
         files.account.write(&beside(&files.layout.data, UNFINISHED), "")?;
@@ -283,7 +289,8 @@ impl<'a> Recovery<'a> {
         folder::Folder { path: files.layout.data.clone(), holds: folder::FolderContents::Foreign }
             .allow_writes()
             .await?;
-        let (altered, size_bytes) = (files.auto_conf(), placed.backup.size_bytes);
+        let altered = files.auto_conf();
+        let size_bytes = placed.backup.size_bytes;
         files.save(AUTO_CONF, "").await?;
         Ok(RestoreState { number: self.number, label, size_bytes, warnings, altered, ..RestoreState::default() })
     }
@@ -310,8 +317,9 @@ impl<'a> Recovery<'a> {
         if timeline <= archive.newest() || (goal == Goal::End && !has_all) {
             return Err("the replay ended before the end of the archive; a file of the log may be damaged".into());
         }
-        let (last_commit, size_bytes, half_dropped) =
-            (replayed.last_commit, replayed.size_bytes, replayed.half_dropped);
+        let last_commit = replayed.last_commit;
+        let size_bytes = replayed.size_bytes;
+        let half_dropped = replayed.half_dropped;
         state.warnings.extend(replayed.warnings);
         let present = &self.program.files;
         if replayed.password.is_some()

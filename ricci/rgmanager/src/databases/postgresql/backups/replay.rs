@@ -164,18 +164,23 @@ impl Recovery<'_> {
         history: &TimelinePath<'_>,
         from: u64,
     ) -> DriverResult<Option<u64>> {
-        let (files, bytes) = (self.files(), archive.segment_bytes);
+        let files = self.files();
+        let bytes = archive.segment_bytes;
         let (_, fork) = history::forks(&files.last_history().1).pop().ok_or("the restored data has no history")?;
-        let (wal, program) = (files.layout.data.join("rgmanager.wal"), files.program("pg_waldump"));
+        let wal = files.layout.data.join("rgmanager.wal");
+        let program = files.program("pg_waldump");
         files.account.run(&[&program, "--version"], "", COMMAND_WAIT).await?;
         files.account.create_folder(&wal)?;
         for number in (from / bytes..fork.div_ceil(bytes)).rev() {
-            let (start, name) = (number * bytes, history.file_at(number * bytes));
+            let start = number * bytes;
+            let name = history.file_at(number * bytes);
             let get = [self.archive_get(), vec![name.clone(), word(&wal.join(name))]].concat();
             files.account.run(&get.iter().map(String::as_str).collect::<Vec<_>>(), "", QUERY_WAIT).await?;
             // A record can continue in the next file.
-            let (first, last) = (lsn_text(start), lsn_text(fork.min(start + 2 * bytes)));
-            let (timeline, path) = (history.timeline_of(start).to_string(), word(&wal));
+            let first = lsn_text(start);
+            let last = lsn_text(fork.min(start + 2 * bytes));
+            let timeline = history.timeline_of(start).to_string();
+            let path = word(&wal);
             let dump = [
                 "sh",
                 "-c",
@@ -209,9 +214,12 @@ impl Recovery<'_> {
         let mut before = ["unshare", "--mount", "sh", "-c", COVER, "sh"].map(str::to_owned).to_vec();
         before.extend(covers.iter().flat_map(|(empty, path)| [word(empty), word(path)]).chain(["--".to_owned()]));
         let before = if covers.is_empty() { &[] } else { &before[..] };
-        let (program, config) = (files.program("postgres"), word(&files.run.join("postgresql.conf")));
+        let program = files.program("postgres");
+        let config = word(&files.run.join("postgresql.conf"));
         let server = [&program, "-D", &files.data(), "-c", &format!("config_file={config}")];
-        let (command, mut last, mut warnings) = ([self.program.priority, &server].concat(), None, BTreeSet::new());
+        let command = [self.program.priority, &server].concat();
+        let mut last = None;
+        let mut warnings = BTreeSet::new();
         let each = |line: &str| {
             let warning = line.split_once("WARNING: ").or(line.split_once("WARN: ")).map(|(_, text)| text.trim());
             warnings.extend(warning.filter(|text| !text.contains("archive_mode")).map(str::to_owned));
@@ -291,7 +299,8 @@ impl Recovery<'_> {
         if let Some((hash, recorded)) = replaced_hash.zip(self.password.clone()).filter(|_| present.is_none()) {
             warnings.extend(password::replacement_warning(self.database, hash, recorded).await);
         }
-        let (program, wait) = (files.program("pg_ctl"), format!("--timeout={}", WRITE_WAIT.as_secs()));
+        let program = files.program("pg_ctl");
+        let wait = format!("--timeout={}", WRITE_WAIT.as_secs());
         files.account.run(&[&program, "stop", "--mode=fast", &wait, "-D", &files.data()], "", WRITE_WAIT).await?;
         let half_dropped = dropped.iter().map(|row| row.text(0).to_owned()).collect();
         Ok(ReplayReport {

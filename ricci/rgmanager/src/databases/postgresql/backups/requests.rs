@@ -93,8 +93,10 @@ impl RunningWork {
 impl BackupWork {
     /// What this node finds.
     pub async fn inspect(request: BackupRequest) -> Result<RepositoryFacts, String> {
-        let (only_reads, subject) = (request.only_reads, BackupTarget::new(request).await?);
-        let (program, files) = (&subject.program, &subject.program.files);
+        let only_reads = request.only_reads;
+        let subject = BackupTarget::new(request).await?;
+        let program = &subject.program;
+        let files = &subject.program.files;
         let others = format!(
             "select current_setting('archive_mode') <> 'off' and (current_setting('archive_library') <> '' \
             or current_setting('archive_command') <> '' and strpos(current_setting('archive_command'), '{}') = 0)",
@@ -130,7 +132,8 @@ impl BackupWork {
         kind: WorkKind,
         options: RestoreOptions,
     ) -> WorkState {
-        let (name, mut all) = (request.database.name.clone(), self.running.lock().await);
+        let name = request.database.name.clone();
+        let mut all = self.running.lock().await;
         let key = (name.clone(), place(kind));
         if kind == WorkKind::Discard {
             let test = (name, place(WorkKind::Test { target_us: None }));
@@ -316,7 +319,8 @@ impl BackupTarget {
     }
 
     async fn request_survey(&self) -> DriverResult<()> {
-        let (files, begun) = (&self.program.files, Instant::now());
+        let files = &self.program.files;
+        let begun = Instant::now();
         if self.program.is_configured {
             files.generate(SURVEY_REQUEST, &now().0.to_string())?;
             while files.run.join(SURVEY_REQUEST).exists() && begun.elapsed() < SURVEY_WAIT {
@@ -350,7 +354,8 @@ impl BackupTarget {
         }
         self.ask("select pg_current_xact_id()").await?;
         let last = self.ask("select pg_walfile_name(pg_switch_wal())").await?;
-        let (mut waiting, mut changed) = (0, Instant::now());
+        let mut waiting = 0;
+        let mut changed = Instant::now();
         loop {
             let count = files.unarchived().iter().filter(|name| name.as_str() <= last.text(0)).count();
             if count == 0 {

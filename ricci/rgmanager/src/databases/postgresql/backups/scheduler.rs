@@ -58,8 +58,10 @@ fn attributes(database: &Database) -> BTreeMap<String, String> {
 
 impl BackupScheduler {
     pub(super) fn start(ctx: &Context, files: &Files, is_new_primary: bool) -> Self {
-        let (database, secrets) = (ctx.job.database.clone(), ctx.surroundings.secrets.clone());
-        let (files, reporter) = (files.clone(), ctx.reporter.clone());
+        let database = ctx.job.database.clone();
+        let secrets = ctx.surroundings.secrets.clone();
+        let files = files.clone();
+        let reporter = ctx.reporter.clone();
         let standbys = ctx.job.copies.len().saturating_sub(1) as u64;
         let mut doubts_expiry = is_new_primary;
         reporter.note(|figures| {
@@ -109,14 +111,16 @@ impl Drop for BackupScheduler {
 
 /// Reads the repository of a primary, and fills its holes. `archiver` is the result of `ask_archiver`.
 pub(super) async fn survey(program: &Pgbackrest, archiver: &Row) -> DriverResult<Archive> {
-    let (mut archive, unarchived) = (read_own(program, archiver).await?, program.files.unarchived());
+    let mut archive = read_own(program, archiver).await?;
+    let unarchived = program.files.unarchived();
     program.fill(&mut archive, archiver.number(3).unwrap_or(1), |name| !unarchived.contains(name)).await?;
     Ok(archive)
 }
 
 /// Fails unless the repository belongs to this primary.
 async fn read_own(program: &Pgbackrest, archiver: &Row) -> DriverResult<Archive> {
-    let (repository, timeline) = (&program.backup.repository, archiver.number(3).unwrap_or(1));
+    let repository = &program.backup.repository;
+    let timeline = archiver.number(3).unwrap_or(1);
     let mut archive = program.archive().await?.ok_or_else(|| program.missing())?;
     let system = archiver.text(4).parse().map(|system: i64| system.cast_unsigned().to_string());
     if system.as_ref() != Ok(&archive.system) || !program.is_own(&archive) {
@@ -187,10 +191,14 @@ impl SchedulerLoop {
 
     /// `fault`: why the repository cannot be used.
     async fn watch_archiver(&self, fault: tokio::sync::watch::Receiver<Option<String>>) {
-        let (files, mut session, mut archived, mut complaint) = (&self.program.files, None, None, None);
+        let files = &self.program.files;
+        let mut session = None;
+        let mut archived = None;
+        let mut complaint = None;
         loop {
             if let Ok(row) = ask_archiver(&mut session, files).await {
-                let (waiting, now) = (files.unarchived(), now());
+                let waiting = files.unarchived();
+                let now = now();
                 let status = files.layout.data.join("pg_wal/archive_status");
                 let age = waiting.first().and_then(|name| status.join(format!("{name}.ready")).metadata().ok());
                 let age = age.and_then(|about| about.modified().ok()?.elapsed().ok()).unwrap_or_default();
@@ -214,7 +222,8 @@ impl SchedulerLoop {
                 self.note(|status| {
                     let at = status.archive_failure.as_ref().map_or(now, |failure| failure.at);
                     status.archive_failure = why.map(|why| BackupFailure { at, why });
-                    (status.waiting_files, status.room_minutes) = (waiting.len() as u64, room);
+                    status.waiting_files = waiting.len() as u64;
+                    status.room_minutes = room;
                     let is_open = !status.has_hole && status.last.is_some() && status.archive_failure.is_none();
                     if let Some((period, archived)) = status.periods.last_mut().zip(archived).filter(|_| is_open) {
                         period.until = archived.max(period.from);
@@ -274,9 +283,11 @@ impl SchedulerLoop {
     }
 
     fn judge(&self, archive: &Archive, coming: &[String]) -> BackupSchedule {
-        let (head, mut periods) = (archive.head(), archive.periods());
+        let head = archive.head();
+        let mut periods = archive.periods();
         periods.drain(..periods.len().saturating_sub(PERIODS_MAX));
-        let (last, has_hole) = (head.backups().last().map(|placed| placed.backup.clone()), head.has_hole(coming));
+        let last = head.backups().last().map(|placed| placed.backup.clone());
+        let has_hole = head.has_hole(coming);
         // After a restore, the backups of the history before it expire in time.
         let is_current = |started: &Time| archive.last_departure().is_none_or(|left| started.0 / 1000 >= left.0 / 1000);
         let started = last.as_ref().map(|backup| backup.started).filter(|started| is_current(started) && !has_hole);
@@ -285,8 +296,11 @@ impl SchedulerLoop {
         let full = full.filter(|placed| !archive.is_damaged(placed)).map(|placed| placed.backup.started);
         let next = started.map_or(self.begun, |started| next_time(self.program.backup.schedule, started));
         self.note(|status| {
-            (status.checked, status.next, status.has_hole) = (Some(now()), Some(next), has_hole);
-            (status.periods, status.last) = (periods, last);
+            status.checked = Some(now());
+            status.next = Some(next);
+            status.has_hole = has_hole;
+            status.periods = periods;
+            status.last = last;
             status.tested = archive.verdict.has_passed.then_some(archive.verdict.at);
             status.tests_weekly = self.program.backup.tests_weekly;
         });
@@ -302,9 +316,13 @@ impl SchedulerLoop {
     }
 
     async fn keep_schedule(&self, faults: tokio::sync::watch::Sender<Option<String>>) {
-        let (mut session, mut due, mut surveyed) = (None, None::<BackupSchedule>, None::<Instant>);
-        let (mut attempted, mut retry) = (Time(0), None::<(Instant, Duration)>);
-        let (mut polled, mut doubts_expiry) = (Instant::now(), self.doubts_expiry);
+        let mut session = None;
+        let mut due = None::<BackupSchedule>;
+        let mut surveyed = None::<Instant>;
+        let mut attempted = Time(0);
+        let mut retry = None::<(Instant, Duration)>;
+        let mut polled = Instant::now();
+        let mut doubts_expiry = self.doubts_expiry;
         loop {
             let has_waited =
                 attempted > Time(0) || surveyed.is_some() || now().since_ms(self.begun) >= HANDOVER_WAIT_MS;
@@ -323,7 +341,8 @@ impl SchedulerLoop {
                     self.expire(&archiver, false).await;
                 }
                 let result = self.survey(&archiver).await;
-                (due, surveyed) = (result.clone().ok(), Some(Instant::now()));
+                due = result.clone().ok();
+                surveyed = Some(Instant::now());
                 faults.send_replace(result.err());
                 if due.as_ref().is_some_and(|due| std::mem::take(&mut doubts_expiry) && due.may_expire) {
                     self.expire(&archiver, true).await;
@@ -351,7 +370,8 @@ impl SchedulerLoop {
                     never = Box::pin(self.follow_tests(&archiver, due.clone())) => match never {},
                 };
                 let pause = retry.map_or(RETRY[0], |(_, pause)| (pause * 2).min(RETRY[1]));
-                (retry, surveyed) = (has_failed.then(|| (Instant::now(), pause)), None);
+                retry = has_failed.then(|| (Instant::now(), pause));
+                surveyed = None;
                 self.note(|status| (status.running_since, status.percent) = (None, None));
             } else {
                 sleep(LOOK_EVERY).await;

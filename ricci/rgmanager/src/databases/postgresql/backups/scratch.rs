@@ -123,7 +123,8 @@ impl Files {
             ScratchPurpose::Test | ScratchPurpose::Open => RESERVE_BYTES,
         };
         if room.free < reserve.saturating_add(more) {
-            let (free, reserve) = (bytes_text(room.free), bytes_text(reserve));
+            let free = bytes_text(room.free);
+            let reserve = bytes_text(reserve);
             return Err(format!(
                 "there is no room beside {}: {free} are free, and the database keeps {reserve}",
                 word(&data)
@@ -142,10 +143,11 @@ impl Files {
         files.account.write(&files.layout.data.join("standby.signal"), "")?;
         let own = "hot_standby = on\nwal_retrieve_retry_interval = 1h\nrecovery_target_timeline = current\n";
         files.generate("recovery.conf", own)?;
-        let (limit, config) =
-            (format!("RuntimeMaxSec={stay_s}"), format!("config_file={}", word(&files.run.join("postgresql.conf"))));
+        let limit = format!("RuntimeMaxSec={stay_s}");
+        let config = format!("config_file={}", word(&files.run.join("postgresql.conf")));
         let properties = ["User=postgres", "KillSignal=SIGQUIT", "Nice=10", &limit];
-        let (until, begun) = (super::now().plus_ms(stay_s.saturating_mul(1000)), Instant::now());
+        let until = super::now().plus_ms(stay_s.saturating_mul(1000));
+        let begun = Instant::now();
         unit::start(&files.unit, &properties, &[&files.program("postgres"), "-D", &files.data(), "-c", &config])
             .await?;
         while files.postmaster().is_none_or(|postmaster| postmaster.status != "ready") {

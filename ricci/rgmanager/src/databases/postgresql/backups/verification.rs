@@ -105,9 +105,11 @@ impl Recovery<'_> {
 
     /// Tests, records the result, and deletes the folder.
     pub(super) async fn test(&self) -> DriverResult<RestoreState> {
-        let (program, begun) = (self.program, now());
+        let program = self.program;
+        let begun = now();
         let _lock = program.files.lock_scratch(self.purpose).await?;
-        let (mut damaged, mut warnings) = (None, Vec::new());
+        let mut damaged = None;
+        let mut warnings = Vec::new();
         let result = Box::pin(self.examine(&mut damaged, &mut warnings)).await;
         self.remove().await?;
         for warning in &warnings {
@@ -117,15 +119,16 @@ impl Recovery<'_> {
             // A repository that is away is a problem of its own.
             program.info().await?;
         }
-        let (at, mut warnings) = (now(), abridged(warnings));
+        let at = now();
+        let mut warnings = abridged(warnings);
         if program.is_configured {
             if let Some(damaged) = damaged {
                 let stored =
                     program.store(VERDICT, &RestoreTestRecord { at, has_passed: result.is_ok(), damaged }).await;
                 warnings.extend(stored.err().map(|why| format!("cannot note the result in the repository: {why}")));
             }
-            let (last_commit, failure) =
-                (result.as_ref().ok().and_then(|it| it.last_commit), result.as_ref().err().cloned());
+            let last_commit = result.as_ref().ok().and_then(|it| it.last_commit);
+            let failure = result.as_ref().err().cloned();
             let test =
                 RestoreTest { at, duration_ms: at.since_ms(begun), last_commit, failure, warnings: warnings.clone() };
             program.files.note_test(&program.backup.repository, test)?;
