@@ -46,9 +46,11 @@ pub(crate) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
     })?;
     // Validate before resolving secrets, so that an error message cannot reveal anything about them.
     render_arguments(test)?;
-    let (secrets, arguments) = (app.secrets.clone(), test.arguments.clone());
+    let secrets = app.secrets.clone();
+    let arguments = test.arguments.clone();
     let ResolvedArguments { arguments, secrets } = off_loop(move || secrets.resolve(&arguments)).await?;
-    let (agent, given) = (program.clone(), fence_agents::corrected(&test.agent, &program, &arguments).await);
+    let agent = program.clone();
+    let given = fence_agents::corrected(&test.agent, &program, &arguments).await;
     let hidden = off_loop(move || ipmi_password::hide(&agent, &given)).await;
     let input = render_arguments(&FenceTest { arguments: hidden.arguments, ..test.clone() })?;
     let environment = Vec::from_iter(hidden.variable.map(|(name, value)| (name, value.into())));
@@ -70,7 +72,8 @@ pub(crate) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
         let ask = SocketRequest::VerifyOff { agent: test.agent.clone(), arguments: test.arguments.clone() };
         // Without rgmanager, or with an older one, nothing contradicts the device.
         if let Ok(Reply::Disproved { text }) = app.rgmanager.ask(&ask, WAIT.saturating_sub(ended.duration)).await {
-            (ended.code, output) = (Some(1), format!("ERROR: {text}\n{output}"));
+            ended.code = Some(1);
+            output = format!("ERROR: {text}\n{output}");
         }
     }
     if test.action != FenceTestAction::ValidateAll
@@ -91,7 +94,8 @@ pub(crate) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
 
 pub(crate) async fn hardware() -> Json<FenceHardware> {
     let board = own_bmc::address(Path::new("/")).await.map(|address| address.to_string());
-    let (program, wait) = (Path::new("systemd-detect-virt"), Duration::from_secs(3));
+    let program = Path::new("systemd-detect-virt");
+    let wait = Duration::from_secs(3);
     let virtualization = capture(program, &[], wait).await;
     let virtualization = virtualization.map(|ended| ended.stdout).unwrap_or_default();
     let report = off_loop(move || {
@@ -117,7 +121,8 @@ pub(crate) async fn guests(
     let arguments = device(&agent, attributes.into_iter().collect()).query_arguments();
     let test = FenceTest { agent, arguments, action: FenceTestAction::List };
     render_arguments(&test)?;
-    let (secrets, arguments) = (app.secrets.clone(), test.arguments.clone());
+    let secrets = app.secrets.clone();
+    let arguments = test.arguments.clone();
     let resolved = off_loop(move || secrets.resolve(&arguments)).await?;
     let found = match hypervisor::guests(&device(&test.agent, resolved.arguments)).await {
         Some(found) => found,

@@ -112,7 +112,10 @@ impl Reporter {
     }
 
     pub(super) fn copied(&self, bytes: u64, total: u64) {
-        self.note(|figures| (figures.copied_bytes, figures.size_bytes) = (Some(bytes), Some(total)));
+        self.note(|figures| {
+            figures.copied_bytes = Some(bytes);
+            figures.size_bytes = Some(total);
+        });
         self.tell(Condition::Copying);
     }
 

@@ -230,7 +230,10 @@ impl<S: Server> CopyWorker<S> {
         ctx.reporter.note_server_error(is_emptied.then(|| lacks_data(&folder)).or_else(|| seen.write_error.clone()));
         let is_stray = folder.is_stray() || seen.has_local_writes;
         let kept = folder.kept_stray().map(|path| path.display().to_string());
-        ctx.reporter.note(|figures| (figures.is_stray, figures.stray_folder) = (is_stray, kept));
+        ctx.reporter.note(|figures| {
+            figures.is_stray = is_stray;
+            figures.stray_folder = kept;
+        });
         let restart = restarts::fulfilled(&ctx.job.database);
         let runs = seen.state != State::Down;
         let needs_restart = seen.needs_restart || (runs && restart < ctx.job.database.restart());

@@ -90,6 +90,7 @@ impl Mariadb {
     async fn harmless_writes(&mut self, files: &Files) -> DriverResult<BTreeSet<String>> {
         let logs = self.ask(files, "SHOW BINARY LOGS").await?;
         let marked = self
+            .standby
             .bookmark
             .as_ref()
             .and_then(|mark| Some((logs.iter().position(|log| log.text("Log_name") == mark.file)?, mark.position)));

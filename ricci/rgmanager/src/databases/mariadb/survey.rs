@@ -55,7 +55,10 @@ impl Mariadb {
         }
         local.sort_by(|one, other| one.name.cmp(&other.name));
         uses.extend(self.ask(files, USES).await?.iter().map(|row| row.text("name").to_owned()));
-        ctx.reporter.note(|figures| (figures.local_settings, figures.uses) = (local, Some(uses)));
+        ctx.reporter.note(|figures| {
+            figures.local_settings = local;
+            figures.uses = Some(uses);
+        });
         // The query reads the file of every view. Only a new copy creates placeholders.
         if self.findings.placeholders.as_ref().is_none_or(|views| !views.is_empty()) {
             let query = format!(

@@ -104,8 +104,12 @@ impl BackupScheduler {
 
 impl Drop for BackupScheduler {
     fn drop(&mut self) {
-        self.reporter
-            .note(|figures| figures.backup.iter_mut().for_each(|it| (it.running_since, it.percent) = (None, None)));
+        self.reporter.note(|figures| {
+            figures.backup.iter_mut().for_each(|it| {
+                it.running_since = None;
+                it.percent = None;
+            })
+        });
     }
 }
 
@@ -242,7 +246,11 @@ impl SchedulerLoop {
         let request = files.generated(SURVEY_REQUEST);
         let result = Box::pin(self.read_repository(archiver)).await;
         if result.as_ref().is_err_and(|why| *why == self.program.missing()) {
-            self.note(|status| (status.periods, status.last, status.tested) = (Vec::new(), None, None));
+            self.note(|status| {
+                status.periods = Vec::new();
+                status.last = None;
+                status.tested = None;
+            });
         }
         self.reporter.send_figures();
         if files.generated(SURVEY_REQUEST) == request {
@@ -372,7 +380,10 @@ impl SchedulerLoop {
                 let pause = retry.map_or(RETRY[0], |(_, pause)| (pause * 2).min(RETRY[1]));
                 retry = has_failed.then(|| (Instant::now(), pause));
                 surveyed = None;
-                self.note(|status| (status.running_since, status.percent) = (None, None));
+                self.note(|status| {
+                    status.running_since = None;
+                    status.percent = None;
+                });
             } else {
                 sleep(LOOK_EVERY).await;
             }
