@@ -291,7 +291,8 @@ mod tests {
 
     #[test]
     fn wrapper_is_followed_and_computed_paths_need_a_running_process() {
-        let temporary = tempfile::tempdir().unwrap();
+        // Not in TMPDIR, which can be /dev/shm: nothing below /dev counts as a wrapper.
+        let temporary = tempfile::tempdir_in("/tmp").unwrap();
         let folder = temporary.path().canonicalize().unwrap().display().to_string();
         std::fs::write(format!("{folder}/start"), format!("#!/bin/sh\n. {folder}/inner.sh\n")).unwrap();
         std::fs::write(format!("{folder}/inner.sh"), format!("{folder}/start; cd /opt/shop; $BASE/run")).unwrap();
