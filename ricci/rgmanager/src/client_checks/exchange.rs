@@ -7,17 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::ids::NodeId;
-use node::corosync::{Corosync, Event, Handle};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 use super::Key;
 use super::tracker::CheckReport;
+use crate::membership::side_group::{self, GroupEvent, GroupSender};
 
 const GROUP: &str = "rgmanager-checks";
-/// Delay before joining again.
-const RETRY: Duration = Duration::from_secs(1);
 /// How long news waits for further news.
 const GATHERING: Duration = Duration::from_millis(30);
 /// The period of updates without news, and what each check of the cluster adds to it.
@@ -39,15 +37,13 @@ pub(crate) enum Update {
     Alone,
 }
 
-type Connection = (Handle, mpsc::Receiver<Event>);
-
 struct Exchange {
     updates: mpsc::Sender<Update>,
     own: BTreeMap<Key, CheckReport>,
     news: BTreeSet<Key>,
     /// Reports that have changed since they were sent.
     stale: BTreeSet<Key>,
-    group: Option<Connection>,
+    group: GroupSender<Changes>,
 }
 
 /// Runs until the driver ends. `checks`: how many the cluster has. A cluster without checks has no group.
@@ -57,10 +53,17 @@ pub(super) async fn run(
     mut checks: watch::Receiver<u32>,
 ) -> Option<()> {
     checks.wait_for(|count| *count > 0).await.map(drop).ok()?;
-    let (own, news, stale) = Default::default();
-    let mut exchange = Exchange { updates, own, news, stale, group: None };
-    let mut joining: JoinSet<Option<Connection>> = JoinSet::new();
-    joining.spawn(join(Duration::ZERO));
+    let mut exchange = Exchange {
+        updates,
+        own: BTreeMap::new(),
+        news: BTreeSet::new(),
+        stale: BTreeSet::new(),
+        group: GroupSender::default(),
+    };
+    let (sender, mut events) = mpsc::channel(1);
+    // The task ends with this function.
+    let mut membership = JoinSet::new();
+    membership.spawn(side_group::stay_in(GROUP, sender, std::convert::identity));
     let mut news_due = Instant::now();
     let mut refresh_due = Instant::now() + REFRESH;
     loop {
@@ -80,26 +83,8 @@ pub(super) async fn run(
                 let keys = std::mem::take(&mut exchange.stale);
                 exchange.pass_on(keys).await?;
             }
-            event = next(&mut exchange.group) => exchange.take(event).await?,
-            Some(joined) = joining.join_next() => exchange.group = joined.ok().flatten(),
+            event = events.recv() => exchange.take(event?).await?,
         }
-        if exchange.group.is_none() && joining.is_empty() {
-            exchange.updates.send(Update::Alone).await.ok()?;
-            joining.spawn(join(RETRY));
-        }
-    }
-}
-
-/// The driver reports the loss of corosync.
-async fn join(delay: Duration) -> Option<Connection> {
-    sleep(delay).await;
-    tokio::task::spawn_blocking(|| Corosync::spawn(GROUP)).await.ok()?.ok()
-}
-
-async fn next(group: &mut Option<Connection>) -> Option<Event> {
-    match group {
-        Some((_, events)) => events.recv().await,
-        None => std::future::pending().await,
     }
 }
 
@@ -125,37 +110,35 @@ impl Exchange {
         self.updates.send(Update::Own(changes)).await.ok()
     }
 
-    /// If corosync does not accept a message, joining again sends everything.
     fn multicast(&mut self, changes: &[(Key, Option<CheckReport>)]) {
-        let is_sent = |(group, _): &Connection| {
-            let mut messages = changes.chunks(REPORTS_PER_MESSAGE).map(serde_json::to_vec);
-            messages.all(|message| message.is_ok_and(|message| group.multicast(message).is_ok()))
-        };
-        self.group = self.group.take().filter(is_sent);
+        for some in changes.chunks(REPORTS_PER_MESSAGE) {
+            self.group.send(&some.to_vec());
+        }
     }
 
-    async fn take(&mut self, event: Option<Event>) -> Option<()> {
-        let local = self.group.as_ref().map(|(group, _)| group.local().node);
+    async fn take(&mut self, event: GroupEvent<Changes>) -> Option<()> {
         match event {
-            None => self.group = None,
-            Some(Event::MembershipChanged { members, left, joined }) => {
+            GroupEvent::Joined(sender) => self.group = sender,
+            GroupEvent::Members { members, left, has_newcomers } => {
                 // The new daemon of a node can join before the old one has left.
-                for (gone, _) in left {
+                for gone in left {
                     if members.iter().all(|member| member.node != gone.node) {
                         self.updates.send(Update::Left(gone.node)).await.ok()?;
                     }
                 }
-                if !joined.is_empty() {
+                if has_newcomers {
                     let all: Changes = self.own.iter().map(|(key, it)| (key.clone(), Some(it.clone()))).collect();
                     self.multicast(&all);
                 }
             }
-            Some(Event::Delivered { from, payload }) if Some(from.node) != local => {
-                // Any process of root can send to the group.
-                let changes = serde_json::from_slice(&payload).unwrap_or_default();
-                self.updates.send(Update::Member(from.node, changes)).await.ok()?;
+            GroupEvent::Message { is_own: true, .. } | GroupEvent::Unreadable { .. } => {}
+            GroupEvent::Message { from, message, .. } => {
+                self.updates.send(Update::Member(from.node, message)).await.ok()?;
             }
-            Some(_) => {}
+            GroupEvent::Lost => {
+                self.group = GroupSender::default();
+                self.updates.send(Update::Alone).await.ok()?;
+            }
         }
         Some(())
     }

@@ -14,14 +14,14 @@ use model::rhel6_text::ServiceState;
 use model::sentence::Text;
 use model::status::task_marks::TaskMark;
 use model::status::{CheckCode, ClusterStatus, FenceEvidence, Hazard, Phase, Prober};
-use node::corosync::{Corosync, Event, Handle};
 use node::hazards;
 use serde::{Deserialize, Serialize};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::planned_moves::WaitingClient;
 use super::{BackgroundResult, Driver};
+use crate::membership::side_group::{self, GroupEvent, GroupSender};
 use crate::readiness::evidence::{EvidenceLedger, TrialReport};
 use crate::readiness::failed_runs;
 use crate::readiness::last_served::{self, LastServedTimes};
@@ -81,8 +81,7 @@ pub(super) enum Message {
 
 /// From a background task.
 pub(super) enum EvidenceEvent {
-    Joined(Option<Handle>),
-    Group(Event),
+    Group(GroupEvent<Message>),
     Predicted(BTreeMap<ServiceName, FailoverPrediction>, SilentMethods, Duration),
     Tried(Message),
     /// With the IDs of the `Try` that still wait for it.
@@ -101,7 +100,7 @@ pub(super) struct Evidence {
     /// The content of the file with the failed runs.
     saved_runs: watch::Sender<Vec<u8>>,
     conf: Option<Arc<Conf>>,
-    group: Option<Handle>,
+    group: GroupSender<Message>,
     /// `None` while a prediction runs.
     predict_after: Option<Instant>,
     calm_after: Option<Instant>,
@@ -130,25 +129,6 @@ impl Evidence {
         self.calm_after = Some(Instant::now() + CALM);
         self.running.iter().filter(|(tried, _)| tried == service).for_each(|(_, abort)| abort.cancel());
     }
-
-    /// If corosync does not accept a message, joining again sends everything.
-    fn multicast(&mut self, message: &Message) {
-        self.group.take_if(|group| !serde_json::to_vec(message).is_ok_and(|bytes| group.multicast(bytes).is_ok()));
-    }
-}
-
-/// Stays in the group until the driver ends. The driver reports the loss of corosync.
-async fn listen(driver: mpsc::Sender<BackgroundResult>) -> Option<()> {
-    loop {
-        if let Ok(Ok((group, mut events))) = tokio::task::spawn_blocking(|| Corosync::spawn(GROUP)).await {
-            driver.send(BackgroundResult::Evidence(EvidenceEvent::Joined(Some(group)))).await.ok()?;
-            while let Some(event) = events.recv().await {
-                driver.send(BackgroundResult::Evidence(EvidenceEvent::Group(event))).await.ok()?;
-            }
-            driver.send(BackgroundResult::Evidence(EvidenceEvent::Joined(None))).await.ok()?;
-        }
-        tokio::time::sleep(LOOK_EVERY).await;
-    }
 }
 
 impl Driver {
@@ -157,10 +137,8 @@ impl Driver {
         self.evidence.predict_after = Some(Instant::now());
         self.evidence.served = LastServedTimes::load(&self.options.paths.intents.with_file_name(last_served::FILE));
         self.keep_failed_runs();
-        let driver = self.beside.clone();
-        self.tasks.spawn(async move {
-            listen(driver).await;
-        });
+        let wrap = |event| BackgroundResult::Evidence(EvidenceEvent::Group(event));
+        self.tasks.spawn(side_group::stay_in(GROUP, self.beside.clone(), wrap));
     }
 
     /// Loads them, and saves each change.
@@ -226,7 +204,7 @@ impl Driver {
         let unheard = Vec::from_iter(self.detection.unheard.iter().map(|node| self.name_of(*node)));
         if self.evidence.ledger.members.entry(me).or_default().unheard != unheard {
             // It counts when it is delivered, which shows that corosync still reaches those nodes.
-            self.evidence.multicast(&Message::Unheard(unheard));
+            self.evidence.group.send(&Message::Unheard(unheard));
         }
         self.share_fence_answers();
         let period = if self.evidence.ledger.is_waiting() { REFRESH_WAITING } else { REFRESH };
@@ -392,27 +370,7 @@ impl Driver {
     pub(super) fn take_evidence(&mut self, news: EvidenceEvent) {
         let me = self.own_name();
         match news {
-            EvidenceEvent::Joined(group) => {
-                self.evidence.group = group;
-                self.evidence.ledger.members.retain(|node, _| *node == me);
-            }
-            EvidenceEvent::Group(Event::MembershipChanged { members, joined, .. }) => {
-                let names = Vec::from_iter(members.iter().map(|member| self.name_of(member.node)));
-                self.evidence.ledger.members.retain(|node, _| *node == me || names.contains(node));
-                self.evidence.has_news = true;
-                if !joined.is_empty() {
-                    self.repeat_own(me);
-                }
-            }
-            EvidenceEvent::Group(Event::Delivered { from, payload }) => {
-                // Later releases may send more kinds.
-                if let Ok(message) = serde_json::from_slice(&payload)
-                    && (from.node != self.replication.me || matches!(message, Message::Unheard(_)))
-                {
-                    self.take_message(&self.name_of(from.node), message);
-                }
-            }
-            EvidenceEvent::Group(_) => {}
+            EvidenceEvent::Group(event) => self.take_group_event(event),
             EvidenceEvent::Gathered(facts) => {
                 if self.evidence.ledger.members.entry(me).or_default().facts != facts {
                     self.share(Message::Facts(facts));
@@ -443,6 +401,32 @@ impl Driver {
         }
     }
 
+    fn take_group_event(&mut self, event: GroupEvent<Message>) {
+        let me = self.own_name();
+        match event {
+            GroupEvent::Joined(sender) => self.evidence.group = sender,
+            GroupEvent::Members { members, has_newcomers, .. } => {
+                let names = Vec::from_iter(members.iter().map(|member| self.name_of(member.node)));
+                self.evidence.ledger.members.retain(|node, _| *node == me || names.contains(node));
+                self.evidence.has_news = true;
+                if has_newcomers {
+                    self.repeat_own(me);
+                }
+            }
+            GroupEvent::Message { from, is_own, message } => {
+                // `share` has taken this node's other messages already.
+                if !is_own || matches!(message, Message::Unheard(_)) {
+                    self.take_message(&self.name_of(from.node), message);
+                }
+            }
+            GroupEvent::Unreadable { .. } => {}
+            GroupEvent::Lost => {
+                self.evidence.group = GroupSender::default();
+                self.evidence.ledger.members.retain(|node, _| *node == me);
+            }
+        }
+    }
+
     fn repeat_own(&mut self, me: NodeName) {
         let own = self.evidence.ledger.members.entry(me).or_default();
         let reports = Vec::from_iter(own.trials.iter().map(|(name, (report, _))| (name.clone(), report.clone())));
@@ -452,16 +436,16 @@ impl Driver {
             Message::Unheard(own.unheard.clone()),
         ];
         let runs = own.failed_runs.clone().into_iter().map(|(name, text)| Message::FailedRun(name, Some(text)));
-        runs.for_each(|message| self.evidence.multicast(&message));
-        rest.iter().for_each(|message| self.evidence.multicast(message));
+        runs.for_each(|message| self.evidence.group.send(&message));
+        rest.iter().for_each(|message| self.evidence.group.send(message));
         for some in reports.chunks(TRIALS_PER_MESSAGE) {
-            self.evidence.multicast(&Message::Trials { reports: some.to_vec(), answers: Vec::new() });
+            self.evidence.group.send(&Message::Trials { reports: some.to_vec(), answers: Vec::new() });
         }
     }
 
     /// Sends a message to all members, including this one.
     pub(super) fn share(&mut self, message: Message) {
-        self.evidence.multicast(&message);
+        self.evidence.group.send(&message);
         self.take_message(&self.own_name(), message);
     }
 
