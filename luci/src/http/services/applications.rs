@@ -9,12 +9,13 @@ use backend::app::services::databases::AcceptedReview;
 use backend::app::{App, AppError, Principal};
 use backend::repo::accounts::users::Role;
 use backend::repo::clusters::Cluster;
-use management::setup::applications::{ImageSource, NewApplication};
-use management::setup::folders::NewFolder;
+use management::setup::applications::ImageSource;
 use model::ids::ServiceName;
 use model::sentence;
 use procedures::service_files::{FileChoice, NONE};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use views::components::form_errors::FormErrors;
 use views::services::containers::ContainerLogPage;
 use views::services::databases::ReviewPart;
@@ -66,57 +67,37 @@ fn subject(uri: &Uri, service: &str, folder: &str) -> Result<FormSubject, AppErr
     Ok(FormSubject { form, service: ServiceName::parse(service), folder: folder.to_owned() })
 }
 
+/// Reads the input of a procedure, whose fields have the names of the form's entries. `others`: its further fields.
+fn procedure_input<T: DeserializeOwned>(form: Form, fields: &Fields, mut others: Value) -> Result<T, AppError> {
+    for name in form.entries().concat() {
+        others[name] = fields.text(&format!("a-{name}")).into();
+    }
+    serde_json::from_value(others).map_err(|error| AppError::field("form", error.to_string()))
+}
+
 fn change(FormSubject { form, service, folder }: &FormSubject, fields: &Fields) -> Result<ReviewedChange, AppError> {
     let text = |name: &str| fields.text(&format!("a-{name}")).to_owned();
-    let [name, size, source, space, erase] = ["name", "size", "source", "space", "erase"].map(text);
     let nodes = fields.all("node").join(",");
     Ok(match form {
         Form::AddApplication => {
-            let [directory, address, data, port, local] = ["directory", "address", "data", "port", "local"].map(text);
-            let entries = NewApplication {
-                name,
-                directory,
-                address,
-                probe_port: text("probe_port"),
-                data,
-                size,
-                nodes,
-                source,
-                port,
-                local,
-                needed: text("needed"),
-                store: text("store"),
-                space,
-                erase,
-                accept: false,
-            };
-            ReviewedChange::AddApplication(entries)
+            ReviewedChange::AddApplication(procedure_input(*form, fields, json!({ "nodes": nodes }))?)
         }
         Form::UpdateApplication => {
             ReviewedChange::UpdateApplication(service.clone(), text("project"), ImageSource::parse(&text("images"))?)
         }
         Form::RemoveApplication => ReviewedChange::RemoveApplication(service.clone(), text("project")),
         Form::AddFolder => {
-            let mountpoint = text("mountpoint");
-            let service = service.to_string();
-            ReviewedChange::AddFolder(NewFolder {
-                name,
-                mountpoint,
-                size,
-                service,
-                nodes,
-                source,
-                space,
-                erase,
-                accept: false,
-            })
+            let others = json!({ "service": service.to_string(), "nodes": nodes });
+            ReviewedChange::AddFolder(procedure_input(*form, fields, others)?)
         }
-        Form::GrowFolder => ReviewedChange::GrowFolder { name: folder.clone(), size },
+        Form::GrowFolder => ReviewedChange::GrowFolder { name: folder.clone(), size: text("size") },
         Form::SyncFiles => {
-            let [paths, except, from, version, also] = ["paths", "except", "from", "version", "also"].map(text);
+            let mut choice: FileChoice = procedure_input(*form, fields, json!({}))?;
             // The form shows the declared exceptions, so an empty field removes them.
-            let except = if except.trim().is_empty() { NONE.to_owned() } else { except };
-            ReviewedChange::SyncFiles(service.clone(), FileChoice { paths, except, from, version, also, accept: false })
+            if choice.except.is_empty() {
+                choice.except = NONE.to_owned();
+            }
+            ReviewedChange::SyncFiles(service.clone(), choice)
         }
         Form::RemoveFolder => ReviewedChange::RemoveFolder { name: folder.clone() },
     })

@@ -89,7 +89,7 @@ impl Form {
     }
 
     /// The entries that are shown at once, and those under *Advanced*.
-    fn entries(self) -> [&'static [&'static str]; 2] {
+    pub fn entries(self) -> [&'static [&'static str]; 2] {
         match self {
             Self::AddApplication => [
                 &["name", "directory", "address", "data", "size"],

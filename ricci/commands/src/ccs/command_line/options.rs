@@ -1,6 +1,10 @@
 //! The options of one call of `ccs`, and the `key=value` words of its command.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use super::keys;
 use crate::ccs::fault::CcsError;
@@ -82,6 +86,22 @@ pub(in crate::ccs) fn take<const N: usize>(
     Ok(values)
 }
 
+/// Reads the input of a procedure from `NAME=VALUE` words. Its fields have the names of the command's keys, and
+/// `keys::check` has refused all other names. `initial` has the fields that are no keys, or that have no default.
+pub(in crate::ccs) fn procedure_input<T: DeserializeOwned>(
+    words: &[String],
+    mut initial: Value,
+) -> Result<T, CcsError> {
+    let mut given = BTreeSet::new();
+    for (name, value) in attributes(words)? {
+        if !given.insert(name.clone()) {
+            return Err(CcsError::usage(format!("{name}= is given twice")));
+        }
+        initial[name] = value.into();
+    }
+    serde_json::from_value(initial).map_err(|error| CcsError::usage(error.to_string()))
+}
+
 /// Whether the word is a valid XML name in cluster.conf.
 pub(in crate::ccs) fn is_name(word: &str) -> bool {
     word.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
@@ -91,4 +111,33 @@ pub(in crate::ccs) fn is_name(word: &str) -> bool {
 /// Parses arguments as attributes.
 pub(in crate::ccs) fn pairs(words: &[&str]) -> Result<Vec<(String, String)>, CcsError> {
     attributes(&words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use management::setup::applications::NewApplication;
+    use management::setup::databases::NewDatabase;
+    use management::setup::folders::NewFolder;
+    use procedures::service_files::FileChoice;
+    use serde_json::json;
+
+    use super::super::definition::TOPICS;
+    use super::*;
+
+    fn assert_takes_all_keys<T: DeserializeOwned + std::fmt::Debug>(command: &str, initial: Value) {
+        let option = TOPICS.iter().flat_map(|topic| topic.options).find(|it| it.long == Some(command)).unwrap();
+        let names = Vec::from_iter(keys::keys_of(option, &[]).into_iter().map(|key| key.name));
+        let words = Vec::from_iter(names.iter().map(|name| format!("{name}=<{name}>")));
+        let input: T = procedure_input(&words, initial).unwrap_or_else(|error| panic!("{command}: {}", error.text));
+        assert!(!names.is_empty());
+        assert!(names.iter().all(|name| format!("{input:?}").contains(&format!("<{name}>"))), "{input:?}");
+    }
+
+    #[test]
+    fn every_key_of_a_command_reaches_its_procedure() {
+        assert_takes_all_keys::<NewApplication>("addapp", json!({}));
+        assert_takes_all_keys::<NewDatabase>("adddatabase", json!({ "name": "shop" }));
+        assert_takes_all_keys::<NewFolder>("addfolder", json!({}));
+        assert_takes_all_keys::<FileChoice>("syncfiles", json!({}));
+    }
 }

@@ -12,8 +12,9 @@ use procedures::folders::add::AddFolder;
 use procedures::folders::grow::GrowFolder;
 use procedures::folders::remove::RemoveFolder;
 use procedures::{Cluster as _, Plan};
+use serde_json::json;
 
-use crate::ccs::command_line::options::{Options, take};
+use crate::ccs::command_line::options::{Options, procedure_input, take};
 use crate::ccs::connection::cluster::Nodes;
 use crate::ccs::connection::remote::{NodeConnection, block_on};
 use crate::ccs::fault::CcsError;
@@ -45,12 +46,8 @@ fn nodes(options: &Options, host: NodeConnection) -> Result<Nodes, CcsError> {
 
 pub(super) fn add_folder(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let names = ["mountpoint", "size", "service", "nodes", "source", "space", "erase"];
-    let [mountpoint, size, service, chosen, source, space, erase] =
-        take("addfolder", rest, names)?.map(Option::unwrap_or_default);
-    require(&[("mountpoint", &mountpoint), ("size", &size)])?;
-    let entries =
-        NewFolder { name: name.clone(), mountpoint, size, service, nodes: chosen, source, space, erase, accept: true };
+    let entries: NewFolder = procedure_input(rest, json!({ "name": name, "accept": true }))?;
+    require(&[("mountpoint", &entries.mountpoint), ("size", &entries.size)])?;
     let nodes = nodes(options, host)?;
     carry_out(options, &nodes, block_on(AddFolder::plan(&nodes, &entries))?)
 }
@@ -78,41 +75,8 @@ pub(super) fn remove_folder(options: &Options, host: NodeConnection, words: &[St
 
 pub(in crate::ccs) fn add(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let names = [
-        "directory",
-        "address",
-        "probe_port",
-        "size",
-        "data",
-        "nodes",
-        "source",
-        "port",
-        "local",
-        "needed",
-        "store",
-        "space",
-        "erase",
-    ];
-    let [directory, address, probe_port, size, data, chosen, source, port, local, needed, store, space, erase] =
-        take("addapp", rest, names)?.map(Option::unwrap_or_default);
-    require(&[("directory", &directory)])?;
-    let entries = NewApplication {
-        name: name.clone(),
-        directory,
-        address,
-        probe_port,
-        data,
-        size,
-        nodes: chosen,
-        source,
-        port,
-        local,
-        needed,
-        store,
-        space,
-        erase,
-        accept: true,
-    };
+    let entries: NewApplication = procedure_input(rest, json!({ "name": name, "accept": true }))?;
+    require(&[("directory", &entries.directory)])?;
     let nodes = nodes(options, host)?;
     if model::conf::load_view(&block_on(nodes.conf())?).is_none_or(|conf| entries.joined(&conf).is_none()) {
         let NewApplication { address, probe_port, size, data, .. } = &entries;

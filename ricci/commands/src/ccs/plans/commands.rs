@@ -12,10 +12,10 @@ use procedures::drills::{self, Drill, DrillReport, DrillTarget};
 use procedures::fence_tests::{Depth, FenceTest};
 use procedures::templates::{self, ServiceFromTemplate, ServiceTemplate};
 use procedures::{Cluster as _, Plan};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{applications, backups, storage, take_over, witness};
-use crate::ccs::command_line::options::{Options, attributes, take};
+use crate::ccs::command_line::options::{Options, attributes, procedure_input, take};
 use crate::ccs::connection::cluster::Nodes;
 use crate::ccs::connection::remote::{NodeConnection, block_on};
 use crate::ccs::connection::target::host_conf;
@@ -117,26 +117,10 @@ fn destroy(options: &Options, host: NodeConnection, words: &[String]) -> Result<
 
 fn add_database(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let names = ["type", "address", "probe_port", "clients", "nodes", "source", "read_address", "mode", "replace"];
-    let [kind, address, probe_port, clients, nodes, source, read_address, mode, replace] =
-        take("adddatabase", rest, names)?.map(Option::unwrap_or_default);
-    if kind.is_empty() {
+    let entries: NewDatabase = procedure_input(rest, json!({ "name": name, "type": "", "accept": true }))?;
+    if entries.kind.is_empty() {
         return Err(CcsError::usage("type= is missing"));
     }
-    let name = name.clone();
-    let entries = NewDatabase {
-        name,
-        kind,
-        address,
-        probe_port,
-        clients,
-        nodes,
-        source,
-        read_address,
-        mode,
-        replace,
-        accept: true,
-    };
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, database) = block_on(AddDatabase::plan(&nodes, &entries))?;
     announce(&review)?;

@@ -7,7 +7,7 @@ use procedures::Cluster as _;
 use procedures::service_files::{FileChoice, SyncFiles, versions};
 use serde_json::json;
 
-use crate::ccs::command_line::options::{Options, take};
+use crate::ccs::command_line::options::{Options, procedure_input};
 use crate::ccs::connection::cluster::Nodes;
 use crate::ccs::connection::remote::{NodeConnection, block_on};
 use crate::ccs::fault::{CcsError, warn};
@@ -18,9 +18,7 @@ use crate::terminal::clock::Zone;
 
 pub(in crate::ccs) fn sync(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let [paths, except, from, version, also] =
-        take("syncfiles", rest, ["paths", "except", "from", "version", "also"])?.map(Option::unwrap_or_default);
-    let choice = FileChoice { paths, except, from, version, also, accept: true };
+    let choice: FileChoice = procedure_input(rest, json!({ "accept": true }))?;
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, plan) = block_on(SyncFiles::plan(&nodes, &ServiceName::parse(name), &choice))?;
     announce(&review).map_err(|fault| CcsError::new(format!("{}\nThe option is: from=NODE", fault.text)))?;
