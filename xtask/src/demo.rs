@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use crate::hosts::image::{self, Suite};
+use crate::hosts::image::{self, Purpose, Suite};
 use crate::packaging::build::{Build, Profile};
 use crate::packaging::deb;
 use crate::{packages, run};
@@ -26,9 +26,9 @@ pub(crate) fn start(debian: Suite, options: &Options) -> Result<()> {
     if !options.simulated {
         let Some(obstacle) = image::obstacle() else {
             println!("Step 1 of 3: compiling, and installing Debian for the hosts; the first time takes some minutes");
-            image::while_installing(packages::DEMO, Some(debian), compile)?;
+            image::while_installing(packages::DEMO, Some((debian, Purpose::Demo)), compile)?;
             println!("Step 2 of 3: packaging the programs");
-            image::install(debian, &deb::pack_built(&Build::debug()?)?)?;
+            image::install_for_demo(debian, &deb::pack_built(&Build::debug()?)?)?;
             println!("Step 3 of 3: starting the cluster");
             return run::become_built("demo", &["--hosts", &options.hosts.to_string(), "--port", &port]);
         };

@@ -21,7 +21,7 @@ use model::status::Reason;
 use crate::fake::{Fake, FakeService, now};
 
 const NODES: [&str; 3] = ["node1", "node2", "node3"];
-const SERVICES: &str = include_str!("../../../tests/browser/src/demo_services.xml");
+const SERVICES: &str = include_str!("../../../tests/demo/src/services.xml");
 const DATABASE: &str = r#"    <service name="reports">
       <database name="reports" type="postgresql" clients="10.77.0.0/24"/>
       <ip address="10.77.0.104/24"/>

@@ -1,12 +1,7 @@
-//! The whole suite on a lab: hosts with ricci, luci on a separate machine, and clients of luci's pages. Used by the
-//! browser tests and by `cargo xtask demo`. All user actions go through luci's pages; nothing is written to disk
-//! directly.
+//! What the browser tests stand on: Chromium, a user's actions in it, and a cluster with luci from the crate `demo`.
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod chromium;
-pub mod console;
-pub mod demo;
 pub mod illustrations;
 pub mod person;
 pub mod stage;
-pub mod suite;

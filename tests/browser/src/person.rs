@@ -6,6 +6,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+pub use demo::polling::until;
 use thirtyfour::prelude::*;
 
 use crate::chromium::Chromium;
@@ -21,21 +22,6 @@ const VISITS: usize = 5;
 
 /// A link is clicked again if no new page has loaded after this time.
 const MISSED: Duration = Duration::from_secs(5);
-
-/// Polls until there is a value; fails with `what` on timeout.
-pub async fn until<T>(what: &str, limit: Duration, mut look: impl AsyncFnMut() -> Option<T>) -> Result<T> {
-    let start = Instant::now();
-    loop {
-        let begun = Instant::now();
-        if let Some(value) = look().await {
-            return Ok(value);
-        }
-        if start.elapsed() >= limit {
-            bail!("waited {limit:?} in vain for: {what}");
-        }
-        tokio::time::sleep(lab::poll_pause(begun.elapsed(), start.elapsed())).await;
-    }
-}
 
 /// The selector for this `data-test` value.
 pub fn test(name: &str) -> String {

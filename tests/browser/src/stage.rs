@@ -14,9 +14,10 @@ use lab::{
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::chromium::{Chromium, Script};
-use crate::console::Console;
 use crate::person::until;
-use crate::suite::{RICCI_PASSWORD, Suite};
+use demo::cluster::version;
+use demo::console::Console;
+use demo::suite::{RICCI_PASSWORD, Suite};
 
 /// Name of the administrator of luci.
 pub const USER: &str = "admin";
@@ -318,10 +319,4 @@ fn service_address() -> IpAddr {
 pub fn screenshots() -> Result<PathBuf> {
     let programs = built_programs()?;
     Ok(programs.parent().context("the programs lie nowhere")?.join("screenshots"))
-}
-
-/// The version of a cluster.conf.
-pub fn version(text: &str) -> u64 {
-    let number = text.split_once("config_version=\"").and_then(|(_, rest)| rest.split_once('"'));
-    number.and_then(|(number, _)| number.parse().ok()).unwrap_or(1)
 }

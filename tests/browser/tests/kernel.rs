@@ -5,7 +5,8 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Result, ensure};
 use browser::chromium::Script;
 use browser::person::test;
-use browser::stage::{CLUSTER, PASSWORD, Stage, USER, host_of, tell, version};
+use browser::stage::{CLUSTER, PASSWORD, Stage, USER, host_of, tell};
+use demo::cluster::version;
 use lab::network::iscsi;
 use lab::{Endpoint, LabOptions, wait_for};
 

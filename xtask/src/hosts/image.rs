@@ -2,7 +2,7 @@
 //! need, and our packages as apt installs them there. The first is made again when a list of packages changes
 //! (minutes), the second whenever our packages do (seconds). The lab finds them by the list `target/lab/image`.
 //! Other lists name an image that also has other cluster managers, one with libvirt, one with Docker, and one of a second
-//! release of Debian.
+//! release of Debian. Until the tests have installed Debian, the demo uses a smaller layer of its own.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
@@ -87,6 +87,36 @@ const TOOLS: &[&str] = &[
     "xfsprogs",
 ];
 
+/// The part of those that the demo uses. Our package for the witness needs corosync-qnetd.
+const DEMO_TOOLS: &[&str] = &[
+    "systemd-sysv",
+    "dbus",
+    "libpam-systemd",
+    "corosync-qnetd",
+    "curl",
+    "iputils-arping",
+    "iputils-ping",
+    "ipmitool",
+    "kmod",
+    "nftables",
+    "apache2",
+    "nginx-light",
+    "postgresql",
+    "redis-server",
+    "samba",
+    "smbclient",
+];
+/// Debian 13 has a package for each fence agent.
+const DEMO_FENCE_AGENT: &str = "fence-agents-ipmilan | fence-agents";
+
+/// What a layer of Debian is for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Purpose {
+    Tests,
+    /// It has less, and takes half as long to install.
+    Demo,
+}
+
 /// The servers run only as services of the cluster, and the timers would take the processors away from tests.
 const DISABLED: &str = "apache2 apache-htcacheclean haproxy keepalived mariadb nginx postgresql redis-server fence_virtd \
     ldirectord iscsid.socket open-iscsi lvm2-monitor lvm2-lvmpolld.socket dm-event.socket blk-availability \
@@ -122,7 +152,7 @@ rm "$new/root/usr/sbin/policy-rc.d"
 # The lab and the tests enable them on the machine that is to run them.
 chroot "$new/root" systemctl disable --quiet luci corosync-qnetd
 # Installing sbd enables it, and dlm then requires it.
-chroot "$new/root" systemctl disable --quiet sbd_remote
+[ ! -e "$new/root/usr/sbin/sbd" ] || chroot "$new/root" systemctl disable --quiet sbd_remote
 [ ! -e "$new/root/usr/sbin/pacemakerd" ] || chroot "$new/root" systemctl disable --quiet pacemaker pcsd pcsd-ruby
 [ ! -e "$new/root/usr/bin/patroni" ] || chroot "$new/root" systemctl disable --quiet patroni etcd
 [ ! -e "$new/root/usr/bin/docker-registry" ] || chroot "$new/root" systemctl disable --quiet docker-registry
@@ -142,23 +172,23 @@ pub(crate) fn obstacle() -> Option<&'static str> {
 /// Makes the image of this release, as far as it has changed, and lets new labs use it.
 pub(crate) fn build(suite: Suite, profile: Profile) -> Result<()> {
     packages::need_root("the hosts' system is installed in a folder")?;
-    let build = while_installing(packages::LAB, Some(suite), || Build::compile(profile, None))?;
+    let build = while_installing(packages::LAB, Some((suite, Purpose::Tests)), || Build::compile(profile, None))?;
     install(suite, &deb::pack_built(&build)?).map(drop)
 }
 
 /// Installs packages on this machine, and Debian for the hosts, while the compiler works.
 pub(crate) fn while_installing<T>(
     wanted: &[&[&str]],
-    suite: Option<Suite>,
+    hosts: Option<(Suite, Purpose)>,
     compile: impl FnOnce() -> Result<T>,
 ) -> Result<T> {
     packages::install(packages::BUILD)?;
     std::thread::scope(|scope| {
         let installation = scope.spawn(|| {
             packages::install(wanted)?;
-            let Some(suite) = suite else { return Ok(()) };
+            let Some((suite, purpose)) = hosts else { return Ok(()) };
             let (folder, _lock) = locked_folder()?;
-            base(&folder, suite).map(drop)
+            base(&folder, suite, purpose).map(drop)
         });
         let compiled = compile();
         run::join(installation).and(compiled)
@@ -175,6 +205,12 @@ pub(crate) fn build_with_rivals(suite: Suite, profile: Profile) -> Result<PathBu
 /// Builds the image from existing archives. Returns the path of the list.
 pub(crate) fn install(suite: Suite, archives: &[PathBuf]) -> Result<PathBuf> {
     install_as(LIST, suite, archives, &[])
+}
+
+pub(crate) fn install_for_demo(suite: Suite, archives: &[PathBuf]) -> Result<PathBuf> {
+    let (folder, _lock) = locked_folder()?;
+    let base = base(&folder, suite, Purpose::Demo)?;
+    install_on(&folder, base, LIST, archives)
 }
 
 /// Labs use this image only if `LAB_IMAGE` names its list.
@@ -207,59 +243,109 @@ fn locked_folder() -> Result<(PathBuf, File)> {
 /// `extra`: more packages of Debian.
 fn install_as(name: &str, suite: Suite, archives: &[PathBuf], extra: &[&str]) -> Result<PathBuf> {
     let (folder, _lock) = locked_folder()?;
-    let base = base(&folder, suite)?;
-    let ours = packages_on(&folder, &base, &[archives, &download(&base, extra)?].concat())?;
+    let base = base(&folder, suite, Purpose::Tests)?;
+    let archives = [archives, &download(&base, extra)?].concat();
+    install_on(&folder, base, name, &archives)
+}
+
+/// Adds the layer of the archives, and writes the list `name`.
+fn install_on(folder: &Path, base: PathBuf, name: &str, archives: &[PathBuf]) -> Result<PathBuf> {
+    let ours = packages_on(folder, &base, archives)?;
     let list = format!("{}\n{}\n", ours.join("tree").display(), base.join("tree").display());
     fs::write(folder.join("image.new"), list)?;
     fs::rename(folder.join("image.new"), folder.join(name))?;
     let lists = [LIST, LIST_WITH_RIVALS, LIST_WITH_LIBVIRT, LIST_WITH_DOCKER, LIST_BESIDE]
         .map(|list| fs::read_to_string(folder.join(list)).unwrap_or_default());
     let listed = lists.iter().flat_map(|list| list.lines()).filter_map(|tree| Path::new(tree).parent());
-    remove_old(&folder, &[base].into_iter().chain(listed.map(Path::to_owned)).collect::<Vec<_>>())?;
+    remove_old(folder, &[base].into_iter().chain(listed.map(Path::to_owned)).collect::<Vec<_>>())?;
     Ok(folder.join(name))
 }
 
-/// The layer of Debian.
-fn base(folder: &Path, suite: Suite) -> Result<PathBuf> {
-    let needed = relations(&["Pre-Depends", "Depends"])?;
-    let recommended = relations(&["Recommends"])?;
-    let layer_with = |needed: &[String]| {
-        folder.join(format!("{}-{}", suite.name(), key(&(TOOLS, DISABLED, COMPLETE, needed, &recommended))))
+/// The layer of Debian. The demo takes that of the tests if it exists.
+fn base(folder: &Path, suite: Suite, purpose: Purpose) -> Result<PathBuf> {
+    let for_tests = DebianLayer {
+        prefix: suite.name().to_owned(),
+        variant: "important",
+        tools: TOOLS,
+        needed: relations(&["Pre-Depends", "Depends"])?,
+        recommended: relations(&["Recommends"])?,
     };
-    // A layer also suits if its list names further libraries.
-    let suits = |layer: &PathBuf| {
-        let list = fs::read_to_string(layer.join("needed")).unwrap_or_default();
-        let its: Vec<String> = list.split(", ").map(str::to_owned).collect();
-        *layer == layer_with(&its)
-            && its.iter().filter(|one| needed.contains(one) || !one.starts_with("lib")).eq(&needed)
-    };
-    if let Some(layer) = fs::read_dir(folder)?.flatten().map(|entry| entry.path()).find(suits) {
+    if let Some(layer) = for_tests.find(folder)? {
         return Ok(layer);
     }
-    let layer = layer_with(&needed);
-    let new = begin(&layer)?;
-    // How this machine reaches the packages. mmdebstrap would leave it in the image.
-    let settings = new.join("apt.conf");
-    fs::write(&settings, run::output("apt-config", &["dump", "--no-empty", "--format", "%f \"%v\";%n", "Acquire"])?)?;
-    fs::write(new.join("needed"), needed.join(", "))?;
-    fs::write(new.join("recommended"), recommended.join("\n") + "\n")?;
-    fs::write(new.join("complete"), format!("#!/bin/sh\nlists={} disabled='{DISABLED}'\n{COMPLETE}", new.display()))?;
-    fs::set_permissions(new.join("complete"), fs::Permissions::from_mode(0o755))?;
-    let tree = new.join("tree");
-    let words = [
-        "--variant=important",
-        &format!("--include={}", TOOLS.join(",")),
-        &format!("--aptopt={}", settings.display()),
-        "--dpkgopt=force-unsafe-io",
-        &format!("--customize-hook={}", new.join("complete").display()),
-        suite.name(),
-        &tree.to_string_lossy(),
-    ];
-    progress::step(
-        &format!("installing Debian {} for the hosts", suite.name()),
-        Command::new("mmdebstrap").args(words),
-    )?;
-    finish(&new, &layer)
+    if purpose == Purpose::Tests {
+        return for_tests.install(folder, suite);
+    }
+    let for_demo = DebianLayer {
+        prefix: format!("{}_demo", suite.name()),
+        variant: "apt",
+        tools: DEMO_TOOLS,
+        recommended: vec![DEMO_FENCE_AGENT.to_owned()],
+        ..for_tests
+    };
+    for_demo.find(folder)?.map_or_else(|| for_demo.install(folder, suite), Ok)
+}
+
+/// The contents of a layer of Debian.
+struct DebianLayer {
+    /// Begins the name of its folder.
+    prefix: String,
+    /// The set of packages with which mmdebstrap begins.
+    variant: &'static str,
+    tools: &'static [&'static str],
+    needed: Vec<String>,
+    recommended: Vec<String>,
+}
+
+impl DebianLayer {
+    fn path(&self, folder: &Path, needed: &[String]) -> PathBuf {
+        folder.join(format!("{}-{}", self.prefix, key(&(self.tools, DISABLED, COMPLETE, needed, &self.recommended))))
+    }
+
+    fn find(&self, folder: &Path) -> Result<Option<PathBuf>> {
+        // A layer also suits if its list names further libraries.
+        let suits = |layer: &PathBuf| {
+            let list = fs::read_to_string(layer.join("needed")).unwrap_or_default();
+            let its: Vec<String> = list.split(", ").map(str::to_owned).collect();
+            *layer == self.path(folder, &its)
+                && its.iter().filter(|one| self.needed.contains(one) || !one.starts_with("lib")).eq(&self.needed)
+        };
+        Ok(fs::read_dir(folder)?.flatten().map(|entry| entry.path()).find(suits))
+    }
+
+    fn install(&self, folder: &Path, suite: Suite) -> Result<PathBuf> {
+        let Self { variant, tools, needed, recommended, .. } = self;
+        let layer = self.path(folder, needed);
+        let new = begin(&layer)?;
+        // How this machine reaches the packages. mmdebstrap would leave it in the image.
+        let settings = new.join("apt.conf");
+        fs::write(
+            &settings,
+            run::output("apt-config", &["dump", "--no-empty", "--format", "%f \"%v\";%n", "Acquire"])?,
+        )?;
+        fs::write(new.join("needed"), needed.join(", "))?;
+        fs::write(new.join("recommended"), recommended.join("\n") + "\n")?;
+        fs::write(
+            new.join("complete"),
+            format!("#!/bin/sh\nlists={} disabled='{DISABLED}'\n{COMPLETE}", new.display()),
+        )?;
+        fs::set_permissions(new.join("complete"), fs::Permissions::from_mode(0o755))?;
+        let tree = new.join("tree");
+        let words = [
+            &format!("--variant={variant}"),
+            &format!("--include={}", tools.join(",")),
+            &format!("--aptopt={}", settings.display()),
+            "--dpkgopt=force-unsafe-io",
+            &format!("--customize-hook={}", new.join("complete").display()),
+            suite.name(),
+            &tree.to_string_lossy(),
+        ];
+        progress::step(
+            &format!("installing Debian {} for the hosts", suite.name()),
+            Command::new("mmdebstrap").args(words),
+        )?;
+        finish(&new, &layer)
+    }
 }
 
 /// The archives that the layer of Debian needs to install these packages.

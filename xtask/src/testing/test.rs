@@ -8,7 +8,7 @@ use anyhow::{Result, bail, ensure};
 
 use crate::checks::all;
 use crate::gate::{Checkout, Gate};
-use crate::hosts::image::{self, Suite};
+use crate::hosts::image::{self, Purpose, Suite};
 use crate::packaging::build::{Build, Profile};
 use crate::packaging::deb;
 use crate::testing::programs::{self, BuildResult, Program, SIMULATOR, SelectedProgram, Targets};
@@ -91,7 +91,7 @@ pub(crate) fn prepare(wanted: &[&[&str]], hosts: Option<(Suite, Profile)>, targe
         libraries::check(tempfile::tempdir()?.path()).map_err(anyhow::Error::msg)?;
         return Ok(TestArtifacts { built: compile()?, ..TestArtifacts::default() });
     }
-    let built = image::while_installing(wanted, hosts.map(|(suite, _)| suite), compile)?;
+    let built = image::while_installing(wanted, hosts.map(|(suite, _)| (suite, Purpose::Tests)), compile)?;
     axe::fetch()?;
     let Some((suite, profile)) = hosts else { return Ok(TestArtifacts { built, ..TestArtifacts::default() }) };
     let mut build = Build::debug()?;

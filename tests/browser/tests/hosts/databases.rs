@@ -150,7 +150,7 @@ async fn look_after(stage: &Stage) -> Result<()> {
     choose_for_copy(stage, "node3", "remove-copy").await?;
     window.go_well(&test("confirm")).await?;
     client.add_row(2)?;
-    let page = format!("{}{}", browser::suite::Suite::inner_url(), window.path().await?);
+    let page = format!("{}{}", demo::suite::Suite::inner_url(), window.path().await?);
     window.click("#add-copy summary").await?;
     window.go(&test("add-copy-node3")).await?;
     until("node3 to report its earlier copy as other data", SOON, async || {

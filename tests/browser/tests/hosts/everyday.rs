@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use anyhow::{Result, ensure};
 use browser::person::{SOON, until};
 use browser::stage::{CLUSTER, FAILOVER, PASSWORD, Stage, USER, host_of, others, tell};
-use browser::suite::RICCI_PASSWORD;
+use demo::suite::RICCI_PASSWORD;
 use lab::Endpoint;
 
 /// Succeeds on a host that belongs to no cluster.

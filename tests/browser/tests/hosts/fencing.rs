@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use browser::console::{Console, text_of};
 use browser::person::until;
-use browser::suite::{RICCI_PASSWORD, Suite};
+use demo::console::{Console, text_of};
+use demo::suite::{RICCI_PASSWORD, Suite};
 use lab::canary::{LeakLocation, ProcessWatch, files_with};
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
 use lab::{BMC_PASSWORD, BMC_USER, Endpoint, bmc_address, host_name, wait_for};
@@ -41,7 +41,7 @@ async fn cluster(hosts: usize) -> Result<(Suite, Console)> {
 /// Imports the cluster.conf for these options through the expert page.
 async fn import(console: &Console, options: &ClusterOptions) -> Result<()> {
     let named = format!("name=\"{CLUSTER}\"");
-    let conf = |text: &str| options.conf(browser::stage::version(text) + 1).replace("name=\"lab\"", &named);
+    let conf = |text: &str| options.conf(demo::cluster::version(text) + 1).replace("name=\"lab\"", &named);
     console.change_conf(CLUSTER, "imported", conf).await
 }
 

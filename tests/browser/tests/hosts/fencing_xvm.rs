@@ -10,9 +10,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use browser::console::{Console, text_of, unescape};
 use browser::person::until;
-use browser::suite::{RICCI_PASSWORD, Suite};
+use demo::console::{Console, text_of, unescape};
+use demo::suite::{RICCI_PASSWORD, Suite};
 use lab::{BackgroundCommand, Endpoint, Lab, host_name, wait_for};
 use model::status::{ClusterStatus, FenceConfirmationKind};
 

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use browser::chromium::Chromium;
 use browser::person::test;
 use browser::stage::{FAILOVER, PASSWORD, Stage, USER, host_of, tell};
-use browser::suite::RICCI_PASSWORD;
+use demo::suite::RICCI_PASSWORD;
 use lab::cluster::SERVICE_ADDRESS;
 use lab::{BMC_PASSWORD, BMC_USER, Endpoint, bmc_address, host_name};
 

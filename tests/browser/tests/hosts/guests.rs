@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use browser::person::{SOON, test};
 use browser::stage::{CLUSTER, FAILOVER, PASSWORD, Stage, USER, tell};
-use browser::suite::RICCI_PASSWORD;
+use demo::suite::RICCI_PASSWORD;
 use lab::{BMC_PASSWORD, BMC_USER, Endpoint, Lab, host_name, wait_for};
 
 const ADDRESS: &str = "10.78.0.13";

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Result, ensure};
 use browser::person::until;
 use browser::stage::{CLUSTER, FAILOVER, PASSWORD, Stage, USER, tell};
-use browser::suite::RICCI_PASSWORD;
+use demo::suite::RICCI_PASSWORD;
 use lab::{Endpoint, host_name, longest_gap};
 
 use crate::observers::{Observers, nginx};
@@ -182,7 +182,7 @@ async fn tasks_of_luci_and_ccs_that_start_together_take_one_node_at_a_time() -> 
         let (path, wish) = (format!("clusters/{CLUSTER}/maintenance"), serde_json::json!({"reboot": true, "nodes": ["node2"]}));
         let maintenance = console.post_api(&token, &path, &wish).await?;
         console.submit(&test, &format!("{test}/retry"), &[]).await?;
-        stage.browser.visit(&format!("{}{test}", browser::suite::Suite::inner_url())).await?;
+        stage.browser.visit(&format!("{}{test}", demo::suite::Suite::inner_url())).await?;
         // It may be the first in line.
         stage.browser.wait_within("[data-test=task-in-line], [data-test=task-done]", WHOLE).await?;
         stage.browser.pictures("task-in-line").await?;
@@ -230,7 +230,7 @@ async fn planned_work_notifies_nobody_and_a_task_of_ccs_continues_on_another_nod
         on(3, &format!("{run} --runfencetest node2 powercycle"))?;
         on(3, &format!("{ccs} --canceltask {}; while systemctl is-active task; do sleep 1; done", id_of("waiting")?))?;
         let id = id_of("interrupted")?;
-        window.visit(&format!("{}/tasks/{id}", browser::suite::Suite::inner_url())).await?;
+        window.visit(&format!("{}/tasks/{id}", demo::suite::Suite::inner_url())).await?;
         window.wait_within("[data-test=task-failed]", FAILOVER).await?;
         window.pictures("task-of-ccs").await?;
         ensure!(!window.has("[data-test=retry]").await);
@@ -247,7 +247,7 @@ async fn planned_work_notifies_nobody_and_a_task_of_ccs_continues_on_another_nod
         window.go("[data-test=last-drill]").await?;
         window.wait_text("did what was predicted").await?;
         window.pictures("drill-of-ccs").await?;
-        window.visit(&format!("{}/tasks", browser::suite::Suite::inner_url())).await?;
+        window.visit(&format!("{}/tasks", demo::suite::Suite::inner_url())).await?;
         window.wait_text("root with ccs on node3").await?;
         window.pictures("tasks-of-ccs").await
     })

@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use browser::person::{SOON, until};
 use browser::stage::{FAILOVER, PASSWORD, Stage, USER, host_of, tell};
-use browser::suite::LUCI_PORT;
+use demo::suite::LUCI_PORT;
 use lab::{BackgroundCommand, BmcMode, Endpoint, host_name};
 use serde_json::Value;
 

@@ -4,9 +4,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use browser::console::{Console, text_of, unescape};
 use browser::person::{SOON, until};
 use browser::stage::{CLUSTER, PASSWORD, SERVICE, Stage, USER};
+use demo::console::{Console, text_of, unescape};
 use lab::Endpoint;
 use lab::cluster::{ClusterOptions, SERVICE_ADDRESS};
 use serde_json::Value;

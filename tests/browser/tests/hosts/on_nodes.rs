@@ -6,10 +6,10 @@ use std::net::{SocketAddr, SocketAddrV4};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use browser::console::Console;
 use browser::person::until;
 use browser::stage::{FAILOVER, PASSWORD, USER};
-use browser::suite::{LUCI_PORT, RICCI_PASSWORD};
+use demo::console::Console;
+use demo::suite::{LUCI_PORT, RICCI_PASSWORD};
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{CableFault, Endpoint, Forward, Lab, LabOptions, Nic, host_name, longest_gap, wait_for};
 use serde_json::{Value, json};

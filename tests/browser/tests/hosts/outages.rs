@@ -6,9 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
 use browser::chromium::Script;
-use browser::console::Console;
 use browser::person::until;
 use browser::stage::{CLUSTER, FAILOVER, PASSWORD, SERVICE, Stage, USER, host_of, tell};
+use demo::console::Console;
 use lab::cluster::{ClusterOptions, web_service};
 use lab::{CableFault, Endpoint, LabOptions, Nic};
 use serde_json::Value;

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use browser::chromium::Script;
 use browser::person::{SOON, test};
 use browser::stage::{CLUSTER, FAILOVER, Stage, tell};
-use browser::suite::RICCI_PASSWORD;
+use demo::suite::RICCI_PASSWORD;
 use lab::{CommandOutput, Endpoint, LabOptions, wait_for};
 
 const WITH_WITNESS: &str = "3 3 2 Quorate";

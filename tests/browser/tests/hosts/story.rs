@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use browser::person::{SOON, until};
 use browser::stage::{CLUSTER, ClustatService, FAILOVER, PASSWORD, SERVICE, Stage, USER, tell};
-use browser::suite::RICCI_PASSWORD;
+use demo::suite::RICCI_PASSWORD;
 use lab::cluster::SERVICE_ADDRESS;
 use lab::{Endpoint, host_name};
 

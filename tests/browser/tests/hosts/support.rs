@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use browser::chromium::Script;
 use browser::person::{SOON, until};
 use browser::stage::{CLUSTER, PASSWORD, Stage, USER, host_of, tell};
-use browser::suite::RICCI_PASSWORD;
+use demo::suite::RICCI_PASSWORD;
 use lab::{BMC_PASSWORD, Endpoint, Lab, LabOptions};
 use serde_json::Value;
 

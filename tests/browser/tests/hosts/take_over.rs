@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use browser::chromium::Script;
 use browser::person::{test, until};
 use browser::stage::{FAILOVER, PASSWORD, Stage, USER, tell};
-use browser::suite::{RICCI_PASSWORD, Suite};
+use demo::suite::{RICCI_PASSWORD, Suite};
 use lab::{Endpoint, LabOptions};
 use serde_json::{Value, json};
 

@@ -1,16 +1,16 @@
 //! Follows docs/tour.md on the cluster of `cargo xtask demo`, and takes the pictures of the tour and the README.
 
 use anyhow::{Result, ensure};
+use browser::illustrations;
 use browser::person::until;
 use browser::stage::{FAILOVER, PASSWORD, Stage, USER, host_of, tell};
-use browser::suite::Suite;
-use browser::{demo, illustrations};
+use demo::suite::Suite;
 use lab::{BmcMode, Endpoint, host_name};
 
 const HEALTHY: &str = "[data-test=cluster-head][data-kind=ok]";
 
 async fn open(stage: &Stage, path: &str, css: &str) -> Result<()> {
-    stage.browser.visit(&format!("{}/clusters/{}{path}", Suite::inner_url(), demo::CLUSTER)).await?;
+    stage.browser.visit(&format!("{}/clusters/{}{path}", Suite::inner_url(), demo::cluster::CLUSTER)).await?;
     stage.browser.wait_within(css, FAILOVER).await.map(drop)
 }
 
@@ -37,7 +37,7 @@ async fn demo_is_healthy_and_survives_a_maintenance_and_a_pulled_plug() -> Resul
         let (window, lab) = (&stage.browser, &stage.suite.lab);
         let console = stage.console()?;
         console.set_up(stage.suite.setup_token(), USER, PASSWORD).await?;
-        demo::create(&stage.suite, &console, |_| ()).await?;
+        demo::cluster::create(&stage.suite, &console, |_| ()).await?;
         stage.log_in().await?;
         open(stage, "/survival", "[data-test=survived]").await?;
         ensure!(!window.has("[data-test=weak-point]").await, "{}", window.page_text().await);

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use browser::chromium::Script;
-use browser::console::text_of;
 use browser::person::{SOON, until};
 use browser::stage::{CLUSTER, ClustatService, FAILOVER, PASSWORD, SERVICE, Stage, USER, host_of, others, tell};
-use browser::suite::RICCI_PASSWORD;
+use demo::console::text_of;
+use demo::suite::RICCI_PASSWORD;
 use lab::{BMC_PASSWORD, CableFault, Endpoint, Nic, host_name};
 
 /// How long to verify that nothing starts while a lost node is not fenced: several attempts of the fence agent.

@@ -5,7 +5,7 @@
 use anyhow::{Result, ensure};
 use browser::person::{SOON, until};
 use browser::stage::{ClustatService, FAILOVER, PASSWORD, Stage, USER, tell};
-use browser::suite::RICCI_PASSWORD;
+use demo::suite::RICCI_PASSWORD;
 use lab::cluster::SERVICE_ADDRESS;
 use lab::{BMC_PASSWORD, BMC_USER, Endpoint, bmc_address, host_name};
 

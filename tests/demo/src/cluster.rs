@@ -9,14 +9,13 @@ use lab::{BMC_PASSWORD, BMC_USER, Endpoint, bmc_address, host_name};
 use serde_json::Value;
 
 use crate::console::Console;
-use crate::person::until;
-use crate::stage::version;
+use crate::polling::until;
 use crate::suite::{RICCI_PASSWORD, Suite};
 
 /// Name of the cluster.
 pub const CLUSTER: &str = "demo";
 
-const SERVICES: &str = include_str!("demo_services.xml");
+const SERVICES: &str = include_str!("services.xml");
 const PATIENCE: Duration = Duration::from_secs(180);
 
 /// Lets the servers answer other hosts. nginx leaves port 80 to Apache.
@@ -94,4 +93,10 @@ async fn wait_until(suite: &Suite, what: &str, wish: impl Fn(&Value) -> bool) ->
     let status = || suite.lab.sh_ok(Endpoint::Host(1), "clustat -o json").ok();
     let is_so = async || serde_json::from_str::<Value>(&status()?).ok().filter(|status| wish(status)).map(drop);
     until(what, PATIENCE, is_so).await.with_context(|| status().unwrap_or_default())
+}
+
+/// The version of a cluster.conf.
+pub fn version(text: &str) -> u64 {
+    let number = text.split_once("config_version=\"").and_then(|(_, rest)| rest.split_once('"'));
+    number.and_then(|(number, _)| number.parse().ok()).unwrap_or(1)
 }

@@ -5,9 +5,9 @@
 #![expect(clippy::print_stdout, reason = "the demo prints to the terminal")]
 
 use anyhow::{Context, Result};
-use browser::console::Console;
-use browser::suite::Suite;
 use clap::Parser;
+use demo::console::Console;
+use demo::suite::Suite;
 use lab::cluster::SERVICE_ADDRESS;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -38,7 +38,7 @@ async fn main() -> Result<()> {
     let console = Console::open(&suite.url())?;
     console.set_up(suite.setup_token(), USER, PASSWORD).await?;
     println!("luci runs at {} ({USER} / {PASSWORD}). Watch there how the cluster is built.", suite.url());
-    browser::demo::create(&suite, &console, |step| println!("{step} …")).await?;
+    demo::cluster::create(&suite, &console, |step| println!("{step} …")).await?;
     explain(&suite, arguments.hosts);
     if !arguments.once {
         let mut terminated = signal(SignalKind::terminate())?;
