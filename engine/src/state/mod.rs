@@ -1,4 +1,4 @@
-//! The state that all members share, and its queries. Nothing here changes it.
+//! The state that all members share, and its queries. Only `fold/` changes it.
 
 pub(crate) mod address_record;
 pub(crate) mod connectivity;

@@ -62,14 +62,31 @@ pub(in crate::http) struct Agent {
     agent: String,
 }
 
+/// What the form of a device shows.
+struct DeviceForm<'a> {
+    /// The name in cluster.conf; `None` for a new device.
+    existing: Option<&'a str>,
+    agent: &'a str,
+    name: String,
+    attributes: &'a Attributes,
+    /// The fields of a refused form.
+    sent: Option<&'a Fields>,
+    errors: FormErrors,
+}
+
+impl<'a> DeviceForm<'a> {
+    fn new(agent: &'a str, attributes: &'a Attributes) -> Self {
+        Self { existing: None, agent, name: String::new(), attributes, sent: None, errors: FormErrors::default() }
+    }
+}
+
 async fn device_page(
     app: &App,
     who: Principal,
     known: WorkingConf,
-    (existing, agent): (Option<&str>, &str),
-    (name, attributes): (String, &Attributes),
-    (sent, errors): (Option<&Fields>, FormErrors),
+    shown: DeviceForm<'_>,
 ) -> Result<FenceDevicePage, PageError> {
+    let DeviceForm { existing, agent, name, attributes, sent, errors } = shown;
     let used_by = existing.map(|device| device_users(&known.conf, device)).unwrap_or_default();
     let schema = app.agent_schema(&known.cluster, AgentClass::Fence, agent).await?;
     let key = match agent {
@@ -80,7 +97,7 @@ async fn device_page(
     Ok(FenceDevicePage {
         key,
         fenced: if existing.is_none() { fenced_nodes::choices(&known.conf, sent) } else { Vec::new() },
-        has_plugs: fence_agent(agent).is_none_or(|known| known.instance.contains(&"port")),
+        has_plugs: fence_agent(agent).is_none_or(|description| description.instance.contains(&"port")),
         shell,
         head,
         base: known.base(),
@@ -110,7 +127,7 @@ pub(in crate::http) async fn create_form(
     }
     let mut proposed = Attributes::new();
     management::setup::platforms::add_defaults(&agent, &mut proposed);
-    render(&device_page(&app, who, known, (None, &agent), (String::new(), &proposed), Default::default()).await?)
+    render(&device_page(&app, who, known, DeviceForm::new(&agent, &proposed)).await?)
 }
 
 /// Whether the user clicked **Save and test**.
@@ -157,8 +174,10 @@ pub(in crate::http) async fn create(
     let next = Box::pin(result).await;
     let form = async |who, errors| {
         let known = known(&app, &who, &cluster.name).await?;
-        let sent = new_attributes(&fields);
-        device_page(&app, who, known, (None, &agent), (name.clone(), &sent), (Some(&fields), errors)).await
+        let attributes = new_attributes(&fields);
+        let shown =
+            DeviceForm { name: name.clone(), sent: Some(&fields), errors, ..DeviceForm::new(&agent, &attributes) };
+        device_page(&app, who, known, shown).await
     };
     respond(&app, who, next, form).await
 }
@@ -179,7 +198,9 @@ pub(super) async fn device_form(
     let known = known(app, &who, cluster).await?;
     let (agent, attributes) = device(&known, name)?;
     let agent = agent.to_owned();
-    device_page(app, who, known, (Some(name), &agent), (name.to_owned(), &attributes), (None, errors)).await
+    let shown =
+        DeviceForm { existing: Some(name), name: name.to_owned(), errors, ..DeviceForm::new(&agent, &attributes) };
+    device_page(app, who, known, shown).await
 }
 
 pub(in crate::http) async fn show_device(

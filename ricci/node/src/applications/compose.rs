@@ -1,5 +1,8 @@
 //! What the agent of `<compose>` notes on its node, and which containers belong to an application. rgmanager and ricci
 //! read the notes. A reboot deletes them.
+//!
+//! A *job* is a service of the Compose file that may end, such as a migration. `skip` is the attribute of `<compose>`
+//! with the services that the cluster does not start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -26,9 +29,10 @@ pub struct ComposeRecord {
     pub parts: BTreeMap<String, ExpectedContainers>,
     /// The container or service of each recent repair, and its time in seconds since the boot.
     pub repairs: Vec<(String, u64)>,
-    /// The containers at the last check, if somebody was changing them.
+    /// The containers made by hand and the missing ones at the last check. If they differ at the next, somebody is
+    /// still at work.
     pub changing: Option<String>,
-    /// As it was started. `None`: by 0.4.0.
+    /// The project as it was started. `None` if release 0.4.0 has written the record.
     pub project: Option<Project>,
     pub phase: Phase,
     /// When the cluster or the user last created containers or restarted a server, as the time since the boot.
@@ -104,7 +108,8 @@ pub enum Notice {
     NotStored {
         volume: String,
     },
-    /// Services of a profile that 0.4.0 has adopted, which may be jobs.
+    /// Services of a profile that are not started. Release 0.4.0 has adopted the project, and did not note whether they
+    /// are jobs.
     Withheld {
         names: String,
     },

@@ -16,51 +16,72 @@ use super::launch::Action;
 use super::states::{ContainerObservation, State};
 use super::{by_hand, docker_compose, images};
 
-/// The first project that the cluster has run counts as reviewed.
-async fn additions(application: &Application, project: &Project) -> BTreeSet<String> {
-    let inner = project.paths().into_iter().filter(|it| Path::new(it).starts_with(&application.directory));
-    let links =
-        inner.map(|it| (it.clone(), machine::atomic_files::resolved(Path::new(it)).display().to_string())).collect();
-    let used = bound_to_node(&InspectedProject {
-        application: application.clone(),
-        project: project.clone(),
-        links,
-        ..InspectedProject::default()
-    });
-    let mut memory = ProjectRecord::read(application);
-    let directory = machine::atomic_files::resolved(Path::new(&application.directory));
-    let mut added = &used - memory.reviewed.get_or_insert_with(|| used.clone());
-    memory.write(application);
-    added.retain(|it| !Path::new(it).starts_with(&directory));
-    for path in added.clone().into_iter().filter(|it| it.starts_with('/')) {
-        let kind =
-            docker_compose::run("findmnt", &["-nfo", "FSTYPE", "--target", &path], docker_compose::QUERY_WAIT).await;
-        if kind.is_ok_and(|ended| SHARED_FILE_SYSTEMS.contains(&ended.stdout.trim())) {
-            added.remove(&path);
-        }
-    }
-    added
-}
-
+/// Fills in `additions` and `deployed` of the record, from the containers that a check has seen.
 pub(super) async fn examine(
     action: &Action<'_>,
     record: &mut ComposeRecord,
-    all: &[ContainerObservation],
+    containers: &[ContainerObservation],
 ) -> Result<()> {
-    let (application, Some(project)) = (action.application, &record.project) else { return Ok(()) };
+    let application = action.application;
+    let Some(project) = &record.project else { return Ok(()) };
     if record.additions.is_none() {
-        record.additions = Some(additions(application, project).await);
+        record.additions = Some(unreviewed_uses(application, project).await);
     }
     record.deployed = None;
-    if all.iter().any(|it| by_hand::is_replacement(it, record)) {
+    // The images of containers that somebody has created by hand count only after the cluster has taken them over.
+    if containers.iter().any(|it| by_hand::is_replacement(it, record)) {
         return Ok(());
     }
     images::note_others(application, project)?;
     let is_ready = |it: &ContainerObservation| {
         !it.is_needed || matches!(it.state, State::Running | State::Healthy | State::Finished)
     };
-    if compose::has_other_images(application) && !all.is_empty() && all.iter().all(is_ready) {
+    if compose::has_other_images(application) && !containers.is_empty() && containers.iter().all(is_ready) {
         record.deployed = Some(images::settle(application, project, &action.updates).await?);
     }
     Ok(())
+}
+
+/// What the project has begun to use of this node since its review, and would lose in a failover.
+async fn unreviewed_uses(application: &Application, project: &Project) -> BTreeSet<String> {
+    let used = uses_of_node(application, project);
+    let reviewed = load_or_save_reviewed(application, &used);
+    let directory = machine::atomic_files::resolved(Path::new(&application.directory));
+    let mut unreviewed = BTreeSet::new();
+    for name in used.difference(&reviewed) {
+        let follows_service = Path::new(name).starts_with(&directory) || is_on_shared_file_system(name).await;
+        if !follows_service {
+            unreviewed.insert(name.clone());
+        }
+    }
+    unreviewed
+}
+
+/// The paths and other objects of this node that the project uses. A symbolic link can lead out of its directory.
+fn uses_of_node(application: &Application, project: &Project) -> BTreeSet<String> {
+    let inner = project.paths().into_iter().filter(|it| Path::new(it).starts_with(&application.directory));
+    let links =
+        inner.map(|it| (it.clone(), machine::atomic_files::resolved(Path::new(it)).display().to_string())).collect();
+    bound_to_node(&InspectedProject {
+        application: application.clone(),
+        project: project.clone(),
+        links,
+        ..InspectedProject::default()
+    })
+}
+
+/// The first project that the cluster has run counts as reviewed, so the first call saves `used`.
+fn load_or_save_reviewed(application: &Application, used: &BTreeSet<String>) -> BTreeSet<String> {
+    let mut saved = ProjectRecord::read(application);
+    let reviewed = saved.reviewed.get_or_insert_with(|| used.clone()).clone();
+    saved.write(application);
+    reviewed
+}
+
+async fn is_on_shared_file_system(path: &str) -> bool {
+    if !path.starts_with('/') {
+        return false;
+    }
+    let found = docker_compose::run("findmnt", &["-nfo", "FSTYPE", "--target", path], docker_compose::QUERY_WAIT).await;
+    found.is_ok_and(|ended| SHARED_FILE_SYSTEMS.contains(&ended.stdout.trim()))
 }

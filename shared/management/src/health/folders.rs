@@ -14,9 +14,8 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
     for service in &status.services {
         for PrerequisiteProblem { name, node, summary, advice, command, .. } in lacks(service) {
             let advice = command.map_or(advice.clone(), |command| Alarm::remedy_with(advice, command));
-            let is_own = |it: &&mut Problem| it.kind == ProblemKind::ServiceDown && it.services.contains(&service.name);
-            if let Some(down) = problems.iter_mut().find(is_own).filter(|_| service.failure.is_none()) {
-                down.advice = Some(advice.clone().into());
+            if service.failure.is_none() {
+                replace_advice_if_down(problems, service, advice.clone().into());
             }
             let problem =
                 Problem::new(ProblemKind::ServiceDegraded, &format!("{}/{name}/{node}", service.name), summary)
@@ -27,8 +26,18 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
     }
 }
 
+/// A service that is down without having failed waits for the missing folder or image.
+fn replace_advice_if_down(problems: &mut [Problem], service: &ServiceStatus, advice: Text) {
+    let is_own = |it: &&mut Problem| it.kind == ProblemKind::ServiceDown && it.services.contains(&service.name);
+    if let Some(down) = problems.iter_mut().find(is_own) {
+        down.advice = Some(advice);
+    }
+}
+
+/// The problem of a folder whose new writes reach no second node.
 fn unprotected(service: &ServiceStatus, folder: &FolderStatus) -> Option<Problem> {
-    let (FolderProtection::Alone(node), name) = (folder.protection(), &folder.name) else { return None };
+    let FolderProtection::Alone(node) = folder.protection() else { return None };
+    let name = &folder.name;
     let others = || folder.copies.iter().filter(|copy| copy.node != *node);
     // Without figures, so that the text does not change every second.
     let states = others().map(|copy| sentence!("{node}: {role}", node = copy.node, role = state_text::role(copy)));

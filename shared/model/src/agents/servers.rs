@@ -1,4 +1,7 @@
 //! The resources of cluster.conf that systemd can start: units, and installed init scripts.
+//!
+//! The *guard* of a unit is a drop-in that lets only the cluster start it, so that neither a package nor a boot starts
+//! it on a standby.
 
 use std::collections::BTreeMap;
 
@@ -56,9 +59,10 @@ pub fn units_of(service: &Service) -> Vec<String> {
 pub fn all_of(conf: &Conf) -> Vec<ConfiguredServer> {
     let mut all: BTreeMap<String, ConfiguredServer> = BTreeMap::new();
     for service in &conf.services {
-        let anywhere = units_of(&overlapping(service));
+        let overlapping_units = units_of(&overlapping(service));
         for (unit, script) in start_order(service).into_iter().filter_map(unit_and_script) {
-            let has_one_node = !service.copies && !anywhere.contains(&unit);
+            let has_one_node = !service.copies && !overlapping_units.contains(&unit);
+            // Both flags stay true only if they hold for every service of the unit.
             let new = ConfiguredServer { unit, script, services: Vec::new(), can_be_guarded: true, is_guarded: true };
             let server = all.entry(new.unit.clone()).or_insert(new);
             server.services.push(service.name.clone());

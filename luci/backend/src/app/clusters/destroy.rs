@@ -34,7 +34,8 @@ impl App {
         }
         let nodes = nodes.into_iter().map(|node| (node.id, node.name)).collect();
         let input = Input::DestroyCluster { name: name.clone(), nodes };
-        if self.admit(cluster, &input.clone().plan(&[])).await? {
+        let must_wait_in_line = self.admit(cluster, &input.clone().plan(&[])).await?;
+        if must_wait_in_line {
             return Err(AppError::Conflict("another task of this cluster has not finished; see Tasks".into()));
         }
         self.audit(who, Some(name), "destroy-cluster", name, "", "begun").await?;

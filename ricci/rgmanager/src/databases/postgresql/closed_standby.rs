@@ -23,8 +23,11 @@ use crate::databases::server::{ServerObservation, State};
 const IDLE: Duration = Duration::from_secs(1);
 /// A standby that lacks log may get it from its source within this time.
 const INCONSISTENT_MAX: Duration = Duration::from_secs(60);
-/// The headers of the first page of a log file, and of the other pages.
-const HEADER_BYTES: [u64; 2] = [40, 24];
+/// Each page of the log begins with a header, which is longer on the first page of a file (a segment).
+const FIRST_PAGE_HEADER_BYTES: u64 = 40;
+const PAGE_HEADER_BYTES: u64 = 24;
+/// Records begin at multiples of this.
+const RECORD_ALIGNMENT: u64 = 8;
 
 /// A process of the server.
 pub(super) struct Child {
@@ -64,7 +67,9 @@ fn signal(pid: u32, signal: Signal) {
     }
 }
 
-/// The end of the record in a line of `pg_waldump`.
+/// The end of the record in a line of `pg_waldump`, which gives only its start and its length:
+/// `rmgr: Heap len (rec/tot): 49/59, tx: 735, lsn: 0/01000060, prev 0/01000028, desc: INSERT off 1`.
+/// The headers of the pages that it spans are not part of that length. A `SWITCH` fills the rest of its segment.
 pub(super) fn record_end(line: &str, page_bytes: u64, segment_bytes: u64) -> Option<u64> {
     let field = |name: &str| line.split_once(name)?.1.split(',').next();
     let mut left = u64::from(field("(rec/tot):")?.split_once('/')?.1.trim().parse::<u32>().ok()?);
@@ -72,17 +77,17 @@ pub(super) fn record_end(line: &str, page_bytes: u64, segment_bytes: u64) -> Opt
     if line.starts_with("rmgr: XLOG") && field(" desc:")?.trim() == "SWITCH" {
         return at.checked_add(left)?.checked_next_multiple_of(segment_bytes);
     }
-    if page_bytes <= HEADER_BYTES[0] {
+    if page_bytes <= FIRST_PAGE_HEADER_BYTES {
         return None;
     }
     loop {
         let room = page_bytes - at % page_bytes;
         if left <= room {
-            return at.checked_add(left)?.checked_next_multiple_of(8);
+            return at.checked_add(left)?.checked_next_multiple_of(RECORD_ALIGNMENT);
         }
         left -= room;
         at = at.checked_add(room)?;
-        at += HEADER_BYTES[usize::from(!at.is_multiple_of(segment_bytes))];
+        at += if at.is_multiple_of(segment_bytes) { FIRST_PAGE_HEADER_BYTES } else { PAGE_HEADER_BYTES };
     }
 }
 
@@ -106,6 +111,16 @@ impl Files {
         (timeline.max(2)..u64::from(u32::MAX)).map_while(read).last()
     }
 
+    /// Where each later timeline begins. A line of a history file says where its timeline ends. There begins the
+    /// timeline of the next line, or after the last line that of the file itself.
+    fn timeline_starts_after(&self, timeline: u64) -> Vec<Position> {
+        let (latest, text) = self.latest_history(timeline).unwrap_or_default();
+        let forks = history::forks(&text);
+        let successors = forks.iter().skip(1).map(|(number, _)| *number).chain([latest]);
+        let starts = successors.zip(&forks).map(|(successor, (_, end))| Position { timeline: successor, offset: *end });
+        starts.filter(|start| start.timeline > timeline).collect()
+    }
+
     /// The end of the last complete record in the log files. `None`: the data is not consistent there.
     async fn log_end(&self) -> DriverResult<Option<Position>> {
         let control = self.control().await?;
@@ -115,12 +130,8 @@ impl Files {
         }
         let (checkpoint, (page, segment)) =
             control.checkpoint().zip(control.log_sizes()).ok_or("unexpected output of pg_controldata")?;
-        let (latest, text) = self.latest_history(checkpoint.timeline).unwrap_or_default();
-        let forks = history::forks(&text);
-        let numbers = forks.iter().skip(1).map(|(timeline, _)| *timeline).chain([latest]);
-        let later = numbers.zip(&forks).map(|(timeline, fork)| Position { timeline, offset: fork.1 });
         let mut starts = vec![checkpoint];
-        starts.extend(later.filter(|start| start.timeline > checkpoint.timeline));
+        starts.extend(self.timeline_starts_after(checkpoint.timeline));
         // A history file can arrive before the first record of its timeline.
         for Position { timeline, offset } in starts.into_iter().rev() {
             // The program always ends with an error at the end of the log.

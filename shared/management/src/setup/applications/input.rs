@@ -108,20 +108,13 @@ impl NewApplication {
         conf.service(&ServiceName::parse(bare(&self.name))).filter(|it| Application::all_of(it).next().is_some())
     }
 
-    /// With the probe port.
+    /// Validates the address and the probe port, and returns both.
     fn address(&self, conf: &Conf) -> Result<(String, Option<u16>), Invalid> {
+        if let Some(service) = self.joined(conf) {
+            return self.address_of_service(service);
+        }
         let given = bare(&self.address);
         let is_given = |own: &&String| parse_address(own) == parse_address(given);
-        if let Some(service) = self.joined(conf) {
-            let own = values(service, "address").find(|own| given.is_empty() || is_given(own));
-            let probe = services::probe_port::port(&service.tree);
-            let typed = bare(&self.probe_port);
-            if !typed.is_empty() && probe.is_none_or(|port| port.to_string() != typed) {
-                return Err(invalid("probe_port", shares_all(service)));
-            }
-            let own = own.cloned().or((probe.is_some() && given.is_empty()).then(String::new));
-            return own.map(|own| (own, probe)).ok_or_else(|| invalid("address", shares_all(service)));
-        }
         let mut others = conf.services.iter().filter(|it| Application::all_of(it).next().is_some());
         match others.find(|it| values(it, "address").any(|own| is_given(&own))).map(|it| it.name.bare()) {
             Some(name) => Err(invalid(
@@ -132,7 +125,24 @@ impl NewApplication {
         }
     }
 
-    /// With the mount point that the directory is on.
+    /// A project that joins a service shares its address and its probe port. The entries may only repeat them.
+    fn address_of_service(&self, service: &Service) -> Result<(String, Option<u16>), Invalid> {
+        let probe = services::probe_port::port(&service.tree);
+        let typed_probe = bare(&self.probe_port);
+        if !typed_probe.is_empty() && probe.is_none_or(|port| port.to_string() != typed_probe) {
+            return Err(invalid("probe_port", shares_all(service)));
+        }
+        let typed = bare(&self.address);
+        let is_meant = |address: &&String| typed.is_empty() || parse_address(address) == parse_address(typed);
+        match values(service, "address").find(is_meant) {
+            Some(address) => Ok((address.clone(), probe)),
+            // Behind a load balancer, a service has only a probe port.
+            None if probe.is_some() && typed.is_empty() => Ok((String::new(), probe)),
+            None => Err(invalid("address", shares_all(service))),
+        }
+    }
+
+    /// How a project that joins a service shares its data, and the mount point that its directory is on.
     fn data_of_service(&self, service: &Service, directory: &str) -> Result<(DataSharing, Option<String>), Invalid> {
         if [&self.size, &self.space, &self.erase].iter().any(|text| !bare(text).is_empty()) {
             return Err(invalid("size", shares_all(service)));

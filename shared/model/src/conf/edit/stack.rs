@@ -43,6 +43,7 @@ impl Editor {
             device.ok_or_else(|| EditError::NotFound { what: "quorum device", name: "in this cluster".to_owned() })?;
         self.document.remove(device);
         let nodes = self.document.select("/cluster/clusternodes/clusternode").len();
+        // Their number has not changed, but two nodes without a quorum device need `two_node` again.
         self.adjust_two_node(nodes, nodes)
     }
 
@@ -66,6 +67,8 @@ impl Editor {
         Ok(())
     }
 
+    /// A spec without address and command keeps the command of the present target of that name. One without a weight
+    /// keeps its weight, and the weight 0 removes it.
     fn new_target(&self, section: ElementId, spec: &TargetSpec) -> NewElement {
         let mut targets = self.document.children_named(section, "target");
         let present = targets.find(|id| self.document.attribute(*id, "name") == Some(spec.name.as_str()));

@@ -26,8 +26,9 @@ pub(super) fn check_new(new: &NewSbd, known: &StorageByNode<'_>, conf: &Conf) ->
     let present = conf.nodes.iter().find_map(SbdUse::of_node);
     let is_same =
         |used: &SbdUse<'_>| used.disks.len() == paths.len() && paths.iter().all(|path| used.disks.contains(path));
-    let other = conf.fence_devices.iter().find(|device| device.agent == AGENT || device.name == NAME);
-    if let Some(device) = other.filter(|_| !present.as_ref().is_some_and(is_same)) {
+    let already_uses_these_disks = present.as_ref().is_some_and(is_same);
+    let device = conf.fence_devices.iter().find(|device| device.agent == AGENT || device.name == NAME);
+    if !already_uses_these_disks && let Some(device) = device {
         findings.push(error(
             None,
             sentence!("The cluster already has the fence device {device}", device = device.name),
@@ -122,15 +123,16 @@ fn watches_slot(disk: &SbdDisk, name: &str) -> bool {
     disk.watched.is_some() && disk.watched == disk.slot(name).map(|slot| slot.number)
 }
 
-/// A header is kept only if this cluster uses it. The nodes of another cluster can have the same names.
+/// Checks that all nodes see the disk, and that it may be formatted for sbd. An sbd header on it is kept only if this
+/// cluster uses it, because the nodes of another cluster can have the same names.
 fn check_shared_disk(new: &NewSbd, id: &String, known: &StorageByNode<'_>, is_configured: bool) -> Vec<Finding> {
     let is_watched = |storage: &NodeStorage| storage.sbd_disk(id).is_some_and(|disk| disk.watched.is_some());
-    let others = known.iter().filter(|(_, storage)| !is_watched(storage));
-    let mut findings: Vec<Finding> = others.filter_map(|(node, storage)| check_disk(node, storage, id)).collect();
+    let idle_nodes = known.iter().filter(|(_, storage)| !is_watched(storage));
+    let mut findings: Vec<Finding> = idle_nodes.filter_map(|(node, storage)| check_disk(node, storage, id)).collect();
     let disks: Vec<_> = known.iter().filter_map(|(_, storage)| storage.disk(id)).collect();
     let Some(first) = disks.first().filter(|_| findings.is_empty()) else { return findings };
     let headers: Vec<&SbdDisk> = known.iter().filter_map(|(_, storage)| storage.sbd_disk(id)).collect();
-    let user = known.iter().find(|(_, storage)| is_watched(storage));
+    let watching_node = known.iter().find(|(_, storage)| is_watched(storage));
     let may_erase = new.erase.contains(id);
     let mut refuse = |text, remedy| findings.push(error(None, text, remedy));
     if first.link.is_none() || disks.iter().any(|disk| disk.link != first.link) {
@@ -142,7 +144,7 @@ fn check_shared_disk(new: &NewSbd, id: &String, known: &StorageByNode<'_>, is_co
     if first.size_bytes < SIZE_BYTES_MIN {
         refuse(sentence!("The disk {id} is too small for SBD", id), sentence!("Choose a disk of at least 2 MB."));
     }
-    match (user, headers.first()) {
+    match (watching_node, headers.first()) {
         (Some((node, _)), _) if may_erase => refuse(
             sentence!("The disk {id} is in use on {node}: {users}", id, node = *node, users = "sbd"),
             sentence!("Run systemctl disable sbd on {node}, and reboot the node.", node = *node),
