@@ -146,7 +146,7 @@ fn outdated(state: &ReplicatedState, conf: &Conf, decide: &DecisionMessage) -> O
 
 /// The rule that excludes the node of a decision at its delivery. Two successive coordinators may have chosen the same
 /// node for two services, or the node or the configuration may have changed meanwhile.
-fn vetoed(state: &ReplicatedState, conf: &Conf, decision: &Decision) -> Option<String> {
+pub(crate) fn vetoed(state: &ReplicatedState, conf: &Conf, decision: &Decision) -> Option<String> {
     let (Decision::Start { service, on, .. }
     | Decision::Migrate { service, to: on, .. }
     | Decision::Prepare { service, on: Some(on), .. }) = decision

@@ -8,7 +8,7 @@ mod changes;
 mod conditions;
 mod connectivity;
 mod databases;
-mod decisions;
+pub(crate) mod decisions;
 mod fencing;
 pub(crate) mod membership;
 mod migration;

@@ -16,6 +16,7 @@ use model::sentence;
 use model::sentence::Text;
 use model::status::{Answer, Command, Fact, FactKind, FactSeverity, Failure, Reason, Refusal, Request, Subject};
 
+use crate::engine::decisions::vetoed;
 use crate::engine::{Engine, JoinedState};
 use crate::event::LeftReason;
 use crate::fold::step::FoldEffects;
@@ -339,7 +340,8 @@ impl<'a> Simulation<'a> {
     }
 
     pub(super) fn decide(&mut self, decision: &Decision, reason: &Reason) -> bool {
-        if !self.is_lawful(decision, reason) {
+        // As at the delivery: an earlier decision of the same plan may have made the node unsuitable.
+        if vetoed(&self.state, &self.conf, decision).is_some() || !self.is_lawful(decision, reason) {
             return false;
         }
         let decide = self.message(decision, reason);

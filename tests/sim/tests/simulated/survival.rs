@@ -405,6 +405,18 @@ fn service_that_cannot_follow_its_partner_stays_down_after_a_split() {
 }
 
 #[test]
+fn read_address_stays_down_with_a_database_that_gives_way() {
+    let rm = "<failoverdomains><failoverdomain name='west'><failoverdomainnode name='n2'/></failoverdomain>\
+              </failoverdomains><service name='web' domain='west' priority='1'><script name='web' file='/web'/></service>\
+              <service name='db'><ip address='10.2.0.1'/><database name='db' type='postgresql' mode='sync'/></service>\
+              <service name='read' needs='db'><ip address='10.2.0.2'/></service><apart services='web db' always='1'/>";
+    let text = Cluster { nodes: 2, top: "<qdevice host='witness'/>", rm: rm.into(), ..Cluster::sound() }.text(1);
+    let sim = boot_with(2, false, &sim::conf::from_text(&text), |sim| sim.databases.has_device = true);
+    let points = verified(&sim, &SilentMethods::new());
+    assert!(points.iter().any(|it| it.starts_with("If n2 fails, 2 services stay down")), "{points:#?}");
+}
+
+#[test]
 fn silent_method_counts_unless_a_new_configuration_changes_it() {
     let dump = "<method name='dump'><device name='dump'/></method>";
     let cluster = Cluster { methods: format!("{dump}{BOARD}"), ..Cluster::sound() };
