@@ -398,6 +398,10 @@ fn fence_faults(conf: &Conf, trial: &Trial, known: &FenceFaults) -> FenceFaults 
     // In a split, any node may be fenced.
     for node in conf.nodes.iter().filter(|node| trial.lost.is_empty() || trial.lost.contains(&node.id)) {
         faults.methods.extend((0..).zip(&node.methods).filter(|(_, it)| fails(it)).map(|(at, _)| (node.id, at)));
+        // A guest that is only cut off is still on, and may be paused together with its watchdog.
+        if matches!(trial.fault, Fault::Link { .. }) {
+            faults.unconfirmed_guests.insert(node.id);
+        }
         // vCenter can keep reporting the last state of a guest whose host is gone.
         if is_host && node.hypervisors().iter().any(|one| one.agent.starts_with("fence_vmware")) {
             faults.unconfirmed_guests.insert(node.id);

@@ -128,6 +128,12 @@ fn prediction_that_ignores_a_stopped_hypervisor_is_detected() {
     passing(seed, &intact);
 }
 
+/// In this seed, the hypervisor's method is disproved, and only the watchdog is left.
+#[test]
+fn prediction_of_a_split_does_not_rely_on_the_watchdog_of_a_guest() {
+    passing(616_290, &Options::with(&["without-fencing"]));
+}
+
 #[test]
 fn comparison_with_the_prediction_does_not_change_a_seed() {
     for seed in 0..10 {
