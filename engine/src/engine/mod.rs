@@ -737,6 +737,9 @@ impl Engine {
                 LocalReport::Progress { service, epoch, resources } => {
                     out.multicast(Message::Progress { service, epoch, resources })
                 }
+                LocalReport::Unlisted { service, epoch, resources } => {
+                    self.offer_report(now, Message::Progress { service, epoch, resources }, false, out)
+                }
                 LocalReport::Lacking { service, epoch, outcome } => {
                     self.offer_report(now, message(service, epoch, outcome), false, out)
                 }

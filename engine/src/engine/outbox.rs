@@ -32,6 +32,7 @@ enum Aspect {
     Guest,
     Preparation,
     Parts,
+    Resources,
     Leftovers,
     Disk,
     Roster,
@@ -113,6 +114,7 @@ fn topic(message: &Message) -> Option<Topic> {
         Message::Ready { .. } => Topic::Ready,
         Message::Copy { service, .. } => Topic::Service(service.clone(), Aspect::Copy),
         Message::Addresses { service, .. } => Topic::Service(service.clone(), Aspect::Addresses),
+        Message::Progress { service, .. } => Topic::Service(service.clone(), Aspect::Resources),
         Message::Cleared { service, .. } => Topic::Service(service.clone(), Aspect::Leftovers),
         Message::GuestExpected { service, .. } => Topic::Service(service.clone(), Aspect::Guest),
         Message::Report(report) => match report.outcome {

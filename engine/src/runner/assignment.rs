@@ -163,6 +163,12 @@ pub(crate) enum LocalReport {
         epoch: Epoch,
         resources: Vec<ResourceStatus>,
     },
+    /// Resources that run, although the state does not list them so. They are offered again until it does.
+    Unlisted {
+        service: ServiceName,
+        epoch: Epoch,
+        resources: Vec<ResourceStatus>,
+    },
     /// All resources of earlier configurations have stopped on this node.
     Cleared {
         service: ServiceName,

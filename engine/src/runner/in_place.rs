@@ -50,6 +50,8 @@ impl RunningService {
     ) {
         if self.take_epoch(local, now, epoch, agents) {
             reports.push(local.progress(epoch));
+        } else if let Some(record) = ask.record.filter(|_| self.change.is_none()) {
+            reports.extend(local.unlisted(epoch, &record.resources));
         }
         local.parts.may_pause = Feature::RecoveryPauses.is_in(ask.protocol);
         if !ask.is_frozen() && ask.quorum == LocalQuorum::Yes {

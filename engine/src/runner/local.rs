@@ -105,6 +105,16 @@ impl LocalServiceData {
         LocalReport::Progress { service: self.service.name.clone(), epoch, resources: self.resources.clone() }
     }
 
+    /// Reports the resources again if the state lists fewer of them as started, as a new state does after a merge. The
+    /// daemon watches only those that are listed.
+    pub(crate) fn unlisted(&self, epoch: Epoch, listed: &[ResourceStatus]) -> Option<LocalReport> {
+        let count_started = |all: &[ResourceStatus]| all.iter().filter(|it| it.state == ResourceState::Started).count();
+        if count_started(listed) >= count_started(&self.resources) {
+            return None;
+        }
+        Some(LocalReport::Unlisted { service: self.service.name.clone(), epoch, resources: self.resources.clone() })
+    }
+
     /// Like a failed check of a resource that does not run.
     pub(crate) fn not_whole(&self, at: Time) -> Failure {
         let words = "some resources of the service are not running";

@@ -10,7 +10,7 @@ use model::conf::types::{Conf, Resource};
 use model::feature::Feature;
 use model::ids::{NodeId, ResourceName, ServiceName};
 use model::rhel6_text::ServiceState;
-use model::status::{Placement, Reason};
+use model::status::{Placement, Reason, ResourceState};
 
 use crate::sim::Sim;
 
@@ -98,6 +98,17 @@ impl Sim {
                     .find(|resource| !node.running.contains(&(instance.clone(), resource.name.clone())));
                 if let Some(resource) = missing {
                     return Some(format!("{name} is started on n{owner}, but {} does not run", resource.name));
+                }
+                // The daemon watches only the resources that the status lists.
+                let is_listed = |resource: &Resource| {
+                    record.resources.iter().any(|it| it.name == resource.name && it.state == ResourceState::Started)
+                };
+                let unlisted = start_order::start_order(service)
+                    .into_iter()
+                    .filter(|resource| !is_stopped_part(&service.tree, &resource.name, &record.stopped_parts))
+                    .find(|resource| !is_listed(resource));
+                if let Some(resource) = unlisted.filter(|_| !record.frozen) {
+                    return Some(format!("{name} is started on n{owner}, but {} is not shown so", resource.name));
                 }
                 if !self.has_needed_copies(state, service, owner) {
                     return Some(format!("{name} is started on n{owner} without the copies that it needs"));
