@@ -57,11 +57,16 @@ fn take_word(words: &mut BTreeSet<String>, wanted: &str) -> bool {
 }
 
 impl FileChoice {
+    fn stops_copying(&self) -> bool {
+        let mut paths = FileSet::read(&self.paths, &self.except).paths;
+        paths.len() == 1 && take_word(&mut paths, NONE)
+    }
+
     async fn files(&self, cluster: &dyn Cluster, conf: &Conf, service: &Service, node: &NodeName) -> Result<FileSet> {
-        let FileSet { mut paths, mut except } = FileSet::read(&self.paths, &self.except);
-        if paths.len() == 1 && take_word(&mut paths, NONE) {
+        if self.stops_copying() {
             return Ok(FileSet::default());
         }
+        let FileSet { mut paths, mut except } = FileSet::read(&self.paths, &self.except);
         if paths.is_empty() {
             paths.clone_from(&service.files.paths);
         }
@@ -87,6 +92,10 @@ impl FileChoice {
         let id = self.version.trim().to_lowercase();
         if id.is_empty() {
             return Ok(None);
+        }
+        if self.stops_copying() {
+            let text = sentence!("a version cannot be brought back if no files follow the service");
+            return Err(Failure::field("version", text));
         }
         let mut found = versions(cluster, conf, service).await.versions;
         found.retain(|StoredFileVersion { version, .. }| {

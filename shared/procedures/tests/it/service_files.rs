@@ -64,6 +64,15 @@ fn source_must_be_chosen_only_if_the_nodes_differ() {
     assert!(plan(&Fake::new(edited_on_standby()), "").is_none());
 }
 
+#[test]
+fn version_is_refused_together_with_the_end_of_copying() {
+    let fake = Fake::new(three());
+    let choice = FileChoice { paths: "None".into(), version: "1".into(), ..FileChoice::default() };
+    let planned = fake.block_on(SyncFiles::plan(&fake, &ServiceName::parse("web"), &choice)).expect("no kill");
+    let refusal = format!("{:?}", planned.expect_err("a refusal"));
+    assert!(refusal.contains("a version cannot be brought back"), "{refusal}");
+}
+
 /// The task fails before one of its steps, and is retried after `meanwhile`. Returns whether it is then done.
 fn retry(fake: &Fake, version: Option<&str>, place: usize, meanwhile: impl Fn(&mut World)) -> bool {
     let mut saved = json!(plan(fake, "n3"));
