@@ -245,6 +245,9 @@ impl Model {
         self.crash(id, habits);
         let server = self.server(id);
         (server.data, server.end) = (if is_foreign { DiskContents::Foreign } else { DiskContents::Empty }, None);
+        // The drivers keep that mark in the data folder.
+        server.is_incomplete = false;
+        server.has_received = false;
     }
 
     /// Returns whether the copy was a standby. Nothing that is written to it is promised.
