@@ -64,6 +64,19 @@ impl ReplicatedState {
         }
     }
 
+    /// A node may have been lost since the offer was accepted. If it has not saved the new version, it continues to
+    /// take over services without fencing by the present one, so these must not change.
+    pub(crate) fn drop_offer_beside_unfenced_node(&mut self, conf: &Conf, folded: &mut FoldEffects) {
+        let Some(offer) = self.offer.as_ref().filter(|_| self.supports(Feature::WithoutFencing)) else { return };
+        if self.lost.keys().all(|node| offer.stored_by.contains(node)) {
+            return;
+        }
+        let Some(next) = model::conf::load_view(&offer.conf.text) else { return };
+        if let Some((why, remedy)) = self.changes_unfenced_service(conf, &next) {
+            folded.offer_dropped = self.offer.take().map(|offer| (offer.conf, format!("{why}; {remedy}")));
+        }
+    }
+
     /// Updates the services after a configuration was activated.
     pub(crate) fn fold_conf_in_force(&mut self, at: Time, before: &Conf, conf: &Conf, folded: &mut FoldEffects) {
         let renames = renames::between(before, conf);

@@ -83,6 +83,7 @@ impl ReplicatedState {
             Decision::Assume { node, how } => self.account(at, conf, *node, how.clone(), false, folded),
             Decision::LeftCleanly { node } => self.fold_clean_leave(at, conf, *node, folded),
             Decision::Switch { .. } => {
+                self.drop_offer_beside_unfenced_node(conf, folded);
                 if let Some(offer) = self.offer.take() {
                     folded.fact(
                         at,
