@@ -99,9 +99,11 @@ impl Sim {
                 if let Some(resource) = missing {
                     return Some(format!("{name} is started on n{owner}, but {} does not run", resource.name));
                 }
-                // The daemon watches only the resources that the status lists.
+                // The daemon watches only the resources that the status lists. One whose last start or migration has
+                // failed is listed as failed, even if it runs.
                 let is_listed = |resource: &Resource| {
-                    record.resources.iter().any(|it| it.name == resource.name && it.state == ResourceState::Started)
+                    let state = record.resources.iter().find(|it| it.name == resource.name).map(|it| it.state);
+                    matches!(state, Some(ResourceState::Started | ResourceState::Failed))
                 };
                 let unlisted = start_order::start_order(service)
                     .into_iter()
