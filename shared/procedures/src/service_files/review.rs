@@ -94,7 +94,7 @@ impl FileChoice {
             return Ok(None);
         }
         if self.stops_copying() {
-            let text = sentence!("a version cannot be brought back if no files follow the service");
+            let text = sentence!("a version cannot be brought back when you stop copying; bring it back first");
             return Err(Failure::field("version", text));
         }
         let mut found = versions(cluster, conf, service).await.versions;
