@@ -170,13 +170,13 @@ put 644 packaging/firewalld/cluster-witness.xml /usr/lib/firewalld/services/clus
 
 %files -f %{_topdir}/luci.files
 %license LICENSE static/inter-licence.txt
-%doc CHANGELOG.md docs/operating docs/reference docs/walkthrough.md docs/walkthrough-storage.md docs/images packaging/monitoring
+%doc CHANGELOG.md docs/guides docs/explanations docs/reference docs/images packaging/monitoring
 /usr/lib/systemd/system/luci.service
 /usr/lib/firewalld/services/luci.xml
 
 %files -n ricci -f %{_topdir}/ricci.files
 %license LICENSE
-%doc CHANGELOG.md docs/operating docs/reference docs/walkthrough.md docs/walkthrough-storage.md docs/images
+%doc CHANGELOG.md docs/guides docs/explanations docs/reference docs/images
 %{_libexecdir}/ricci
 /usr/lib/systemd/system/ricci.service
 /usr/lib/systemd/system/rgmanager.service

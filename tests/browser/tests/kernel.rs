@@ -1,4 +1,4 @@
-//! docs/walkthrough-storage.md as a test, on two hosts with their own kernels.
+//! docs/guides/walkthrough-storage.md as a test, on two hosts with their own kernels.
 
 use std::time::{Duration, SystemTime};
 

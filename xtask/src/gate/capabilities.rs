@@ -173,7 +173,7 @@ mod tests {
             ("Cargo.lock", "failover console"),
             ("engine/src/law.rs", "failover"),
             ("tests/lab/tests/hosts/redis.rs", "redis"),
-            ("docs/operating/mariadb.md", ""),
+            ("docs/guides/mariadb.md", ""),
             ("luci/tests/it/clusters/witness.rs", ""),
             ("tests/scenarios/databases/database-switchover.txt", ""),
         ] {

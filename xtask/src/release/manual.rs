@@ -152,7 +152,7 @@ fn downloads(url: &str, key: &Key) -> String {
     format!(
         "# Downloads
 
-[Install](docs/operating/install.md) has the commands.
+[Install](docs/guides/install.md) has the commands.
 
 | file | contents |
 |---|---|

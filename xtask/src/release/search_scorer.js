@@ -6,7 +6,7 @@ var Scorer = {
     const stems = (text) => splitQuery(text.toLowerCase()).map((word) => stemmer.stemWord(word));
     const wanted = stems(new URLSearchParams(location.search).get("q") ?? "");
     const isSubject = !anchor && wanted.every((stem) => stems(title).includes(stem));
-    return score + (isSubject ? 20 + 10 / stems(title).length : 0) + (page.startsWith("docs/operating/") ? 4 : 0);
+    return score + (isSubject ? 20 + 10 / stems(title).length : 0) + (page.startsWith("docs/guides/") ? 4 : 0);
   },
   // A scorer replaces these defaults of Sphinx, so it must repeat them.
   title: 15,

@@ -1,5 +1,5 @@
 //! The package that provides an optional program on each platform, for hints and forms. `packages` has the same for
-//! agents. The table in docs/operating/install.md is tested against this one.
+//! agents. The table in docs/guides/install.md is tested against this one.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn manual_has_a_row_for_each_program() {
-        let manual = include_str!("../../../../docs/operating/install.md");
+        let manual = include_str!("../../../../docs/guides/install.md");
         for (program, sources) in PROGRAMS {
             let cells = sources.map(|source| match source {
                 Package(package) => format!("`{package}`"),

@@ -1,4 +1,4 @@
-//! docs/walkthrough-application.md as a test: a Compose project on one node becomes a service, in the browser.
+//! docs/guides/walkthrough-application.md as a test: a Compose project on one node becomes a service, in the browser.
 
 use std::time::Duration;
 

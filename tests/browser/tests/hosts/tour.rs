@@ -1,4 +1,4 @@
-//! Follows docs/tour.md on the cluster of `cargo xtask demo`, and takes the pictures of the tour and the README.
+//! Follows docs/guides/tour.md on the cluster of `cargo xtask demo`, and takes the pictures of the tour and the README.
 
 use anyhow::{Result, ensure};
 use browser::illustrations;

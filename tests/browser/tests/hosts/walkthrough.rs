@@ -1,5 +1,5 @@
 //! Follows in our console the web steps of an article on Red Hat Cluster Suite with two virtual machines and a web
-//! server. docs/walkthrough.md describes this test, which also takes its screenshots. IPMI replaces the article's
+//! server. docs/guides/walkthrough.md describes this test, which also takes its screenshots. IPMI replaces the article's
 //! `fence_xvm`.
 
 use anyhow::{Result, ensure};

@@ -63,7 +63,7 @@ pub(crate) fn no_problem(cluster: &Cluster) {
 
 /// The blocks of commands in the section of a page of the manual that begins with this heading.
 pub(crate) fn commands_of(page: &str, heading: &str) -> Vec<String> {
-    let text = std::fs::read_to_string(format!("{}/../../docs/operating/{page}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let text = std::fs::read_to_string(format!("{}/../../docs/guides/{page}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     let section = text.split("\n## ").find(|section| section.starts_with(heading)).unwrap();
     section.split("\n\n").filter(|block| block.starts_with("    ")).map(|block| format!("set -e\n{block}")).collect()
 }

@@ -297,7 +297,7 @@ fn commands_of_the_diagnosis_and_a_restore_repair_the_application() -> Result<()
         shop.sh(1, "clusvcadm -r shop -m node2")?;
         shop.wait_page("second")?;
 
-        // As in docs/operating/folders.md.
+        // As in docs/guides/replicated-folders.md.
         shop.sh(2, &format!("cd {DIRECTORY}; tar -Pcf /root/backup.tar . {DATA}; rm data/shop.db {DATA}/volumes/*/0"))?;
         ensure!(shop.get("/cgi-bin/orders").is_some_and(|orders| orders.trim().is_empty()), "nothing was lost");
         let restore = "clusvcadm -Z shop; docker compose stop; tar -Pxf /root/backup.tar; clusvcadm -U shop";
@@ -387,7 +387,7 @@ fn files_as_people_write_them_are_accepted_or_refused_with_the_cause() -> Result
     })
 }
 
-/// The file and the commands of docs/operating/applications.md.
+/// The file and the commands of docs/guides/docker-compose.md.
 #[test]
 fn quadlet_fails_over_and_must_not_start_at_boot() -> Result<()> {
     const FILE: &str = "/etc/containers/systemd/shop.container";

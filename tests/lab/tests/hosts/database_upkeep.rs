@@ -1,5 +1,5 @@
 //! Routine work on a replicated database: access rules, a rolling restart after an upgrade, and the recipes for backups
-//! in `docs/operating`.
+//! in `docs/guides`.
 
 use std::time::{Duration, SystemTime};
 

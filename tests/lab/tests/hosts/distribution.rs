@@ -1,4 +1,4 @@
-//! The commands of docs/operating/distribution.md with the real apt, under the writes of four clients.
+//! The commands of docs/guides/upgrade-debian.md with the real apt, under the writes of four clients.
 //!
 //! The story is long. With `HOLD=FILE`, its hosts stay after a failed stage and after the last one. Write the name of a
 //! stage into that file to continue there, or `end`.
@@ -74,13 +74,13 @@ fn run(db: &DatabaseCluster, host: usize, script: &str) -> Result<String> {
 fn debian_block(index: usize, host: usize) -> String {
     let update =
         format!("cp {ARCHIVES}/lists/*_* /var/lib/apt/lists; ln -sf {ARCHIVES}/new/*.deb /var/cache/apt/archives");
-    let block = commands_of("distribution.md", "Debian 12").remove(index);
+    let block = commands_of("upgrade-debian.md", "Debian 12").remove(index);
     block.replace("node2", &lab::host_name(host)).replace("apt update", &update)
 }
 
 /// Runs blocks of the page's second part: a host and an index for each.
 fn run_blocks(db: &DatabaseCluster, blocks: &[(usize, usize)]) -> Result<()> {
-    let commands = commands_of("distribution.md", "PostgreSQL 15");
+    let commands = commands_of("upgrade-debian.md", "PostgreSQL 15");
     blocks.iter().try_for_each(|(host, index)| run(db, *host, &commands[*index]).map(drop))
 }
 

@@ -1,4 +1,4 @@
-//! The procedures of docs/operating/maintenance.md that change the identity of a node, on one cluster.
+//! The procedures of docs/guides/patch-and-reboot.md that change the identity of a node, on one cluster.
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 

@@ -372,7 +372,7 @@ fn release_is_signed_reproducible_and_keeps_earlier_versions() {
     sh("grep '^rustls v.*: .*MIT' site/DEPENDENCIES.txt; grep '^### ' site/NOTES.txt");
     sh(&format!("grep -F {URL}/luci-ricci.sources site/manual/index.html"));
     sh(
-        "cd site/manual; ! grep -E 'in a release|_\\*.deb|--&gt;' index.html README.zh-CN.html docs/operating/install.html",
+        "cd site/manual; ! grep -E 'in a release|_\\*.deb|--&gt;' index.html README.zh-CN.html docs/guides/install.html",
     );
     sh(r##"grep 'class="reference internal" href="#exit-status"' site/manual/docs/man/ccs.html"##);
     // The index has the stems of words.

@@ -73,7 +73,7 @@ fn postgresql_behind_haproxy_loses_no_commit_in_five_failovers() {
     fresh.refuses(1, &format!("{add} probe_port=8008"), "network of the load balancer");
     fresh.refuses(1, &format!("{add} probe_port=5432 clients=10.80.0.0/16"), "already in use");
     fresh.sh(1, &format!("{add} probe_port=8008 clients=10.80.0.0/16"));
-    let manual = include_str!("../../../../docs/operating/probe-port.md");
+    let manual = include_str!("../../../../docs/guides/probe-port.md");
     let balancer = manual.split("```").nth(1).unwrap();
     fresh.lab.put(ROUTER, "/srv/haproxy.cfg", balancer, 0o644).unwrap();
     fresh.sh(

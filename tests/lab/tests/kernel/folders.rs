@@ -16,7 +16,7 @@ const WRITE_WITHOUT_MEMORY: &str = "mount -t ramfs none /mnt; \
     dd if=/dev/zero of=/mnt/ballast bs=1M count=$(awk '/MemAvailable/ {print int($2 / 1024) - 25}' /proc/meminfo); \
     for n in 1 2 3; do dd if=/dev/zero of=/srv/files/big bs=1M count=120 conv=fsync; done; umount /mnt";
 
-/// As in docs/operating/folders.md.
+/// As in docs/guides/replicated-folders.md.
 const REPLACE_DISK: &str = "drbdadm detach --force files; udevadm settle; lvremove -y data/folder_files; \
     lvcreate -y -L 200M -n folder_files data; drbdadm create-md --force files; drbdadm adjust files";
 

@@ -56,7 +56,7 @@ pub(crate) fn failover(runs: usize) -> Result<()> {
     Ok(())
 }
 
-/// Synced writes to a replicated folder, in turn with those to the DRBD of docs/operating/storage.md.
+/// Synced writes to a replicated folder, in turn with those to the DRBD of docs/guides/shared-storage.md.
 pub(crate) fn writes(runs: usize) -> Result<()> {
     let rm = "<service name='files' autostart='0'/>".to_owned();
     let options =

@@ -1,4 +1,4 @@
-//! The upgrade of a cluster with one service of each kind, by `docs/operating/upgrades.md`.
+//! The upgrade of a cluster with one service of each kind, by `docs/guides/upgrades.md`.
 
 use std::net::SocketAddrV4;
 use std::time::SystemTime;
