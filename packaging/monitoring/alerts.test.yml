@@ -102,10 +102,10 @@ tests:
         alertname: ClusterDatabaseCopyLags
         exp_alerts:
           - exp_labels: {severity: warning, cluster: alpha, service: 'service:db', node: node2}
-            exp_annotations: {summary: 'The copy of service:db on node2 is 1m 30s behind'}
+            exp_annotations: {summary: 'The replica of service:db on node2 is 1m 30s behind'}
       - {eval_time: 8m, alertname: ClusterDatabaseCommitsWait, exp_alerts: []}
       - eval_time: 9m
         alertname: ClusterDatabaseCommitsWait
         exp_alerts:
           - exp_labels: {severity: critical, cluster: alpha, service: 'service:db', state: commits-wait}
-            exp_annotations: {summary: 'service:db in cluster alpha cannot commit: no standby confirms'}
+            exp_annotations: {summary: 'service:db in cluster alpha cannot commit: no replica confirms'}

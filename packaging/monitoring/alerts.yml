@@ -43,7 +43,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.service }} in cluster {{ $labels.cluster }} cannot commit: no standby confirms"
+          summary: "{{ $labels.service }} in cluster {{ $labels.cluster }} cannot commit: no replica confirms"
       - alert: ClusterDatabaseAlone
         expr: ha_database_protection{state="alone"} == 1
         for: 5m
@@ -55,7 +55,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The copy of {{ $labels.service }} on {{ $labels.node }} is {{ $value | humanizeDuration }} behind"
+          summary: "The replica of {{ $labels.service }} on {{ $labels.node }} is {{ $value | humanizeDuration }} behind"
       - alert: ClusterFolderAlone
         expr: ha_folder_protection{state=~"alone|no-copy"} == 1
         for: 5m

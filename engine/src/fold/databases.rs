@@ -204,10 +204,10 @@ impl ReplicatedState {
                 let (severity, text) = match acknowledgers.is_empty() {
                     true => (
                         FactSeverity::Warning,
-                        sentence!("Database {database} on {node} has no standby", database, node),
+                        sentence!("Database {database} on {node} has no replica", database, node),
                     ),
                     false => {
-                        (FactSeverity::Info, sentence!("Standbys of database {database}: {nodes}", database, nodes))
+                        (FactSeverity::Info, sentence!("Replicas of database {database}: {nodes}", database, nodes))
                     }
                 };
                 step.fact(severity, FactKind::DatabaseChanged, text, None);
@@ -239,16 +239,16 @@ impl ReplicatedState {
             return Some(text).filter(|_| !view.can_accept_loss());
         };
         let Some(node) = conf.node(name).map(|node| node.id).filter(|node| view.is_copy_node(*node)) else {
-            return Some(sentence!("{name} has no copy of the database", name));
+            return Some(sentence!("{name} has no instance of the database", name));
         };
         if view.replication.links().is_none() {
-            Some(sentence!("a new copy needs a running primary; start the service first"))
+            Some(sentence!("a new replica needs a running primary; start the service first"))
         } else if view.record.owner == Some(node) {
             Some(sentence!("{name} has the primary; relocate the service first", name))
         } else if !view.wants_copy(node) {
             Some(sentence!("{name} cannot run services now; check its status with clustat", name))
         } else if matches!(command, Command::RebuildCopy { .. }) && view.needs_discard(node) {
-            Some(sentence!("{name} has data that the primary may lack; save what you need, then discard it", name))
+            Some(sentence!("{name} has data that the primary may not have; save what you need, then discard it", name))
         } else {
             None
         }
@@ -581,7 +581,7 @@ impl Replication {
             let told = match condition {
                 Condition::Failed(why) => Some((
                     FactSeverity::Error,
-                    sentence!("The copy of database {database} on {node} failed: {why}", database, node, why),
+                    sentence!("The instance of database {database} on {node} failed: {why}", database, node, why),
                 )),
                 Condition::Copying => {
                     Some((FactSeverity::Info, sentence!("Copying database {database} to {node}", database, node)))
@@ -607,8 +607,11 @@ impl Replication {
         if is_stray(self) && !was_stray {
             let name = &self.name;
             let node = step.name_of(from);
-            let text =
-                sentence!("The copy of {name} on {node} was promoted or changed outside of the cluster", name, node);
+            let text = sentence!(
+                "The instance of {name} on {node} was promoted or changed outside of the cluster",
+                name,
+                node
+            );
             step.fact(FactSeverity::Warning, FactKind::DatabaseChanged, text, None);
         }
         self.count_position(from);

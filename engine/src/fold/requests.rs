@@ -172,7 +172,7 @@ impl ReplicatedState {
                 refuse(ResultCode::Failure, DatabaseReason::NoCurrentCopy { commits_wait: false }.sentence())
             }
             Command::Relocate { to: None, .. } if self.lacks_replica(conf, service) => {
-                refuse(ResultCode::Failure, sentence!("no other copy can be promoted; see clustat --why"))
+                refuse(ResultCode::Failure, sentence!("no other instance can be promoted; see clustat --why"))
             }
             Command::Relocate { to: None, .. } => self
                 .lack_of_successor(conf, service)

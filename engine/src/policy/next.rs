@@ -69,13 +69,16 @@ impl PrimaryObstacle {
                 sentence!("the primary does not move to {node}, whose disk is full or has failed recently", node)
             }
             Self::NewerServer => {
-                sentence!("the primary does not return to {node} until the older copies are upgraded", node)
+                sentence!("the primary does not return to {node} until the older instances are upgraded", node)
             }
             Self::OtherLocales => {
                 sentence!("the primary does not return to {node} until it reports the same locale versions", node)
             }
             Self::Lacks => {
-                sentence!("the primary does not return to {node}, which lacks what the database needs", node)
+                sentence!(
+                    "the primary does not return to {node}, which is missing something that the database needs",
+                    node
+                )
             }
         }
     }
@@ -104,11 +107,11 @@ impl Wait {
             Self::Agents(node) => sentence!("waiting for the resource agents on {node}", node = name(node)),
             Self::Preparation(node) => sentence!("waiting for {node} to prepare the move", node = name(node)),
             Self::Reload(node) => sentence!("waiting for rgmanager on {node} to restart", node = name(node)),
-            Self::CatchUp(node) => sentence!("waiting for the copy on {node} to catch up", node = name(node)),
+            Self::CatchUp(node) => sentence!("waiting for the instance on {node} to catch up", node = name(node)),
             Self::FitCopy(node, why) => why.sentence(&name(node)),
-            Self::OwnCopies => sentence!("waiting for the nodes to start or stop their copies"),
-            Self::PromotionScore => sentence!("waiting for the agent to give a copy a promotion score"),
-            Self::Copies(service) => sentence!("waiting for the copies of {service} to start", service),
+            Self::OwnCopies => sentence!("waiting for the nodes to start or stop their instances"),
+            Self::PromotionScore => sentence!("waiting for the agent to give an instance a promotion score"),
+            Self::Copies(service) => sentence!("waiting for the instances of {service} to start", service),
             Self::Start(service) => sentence!("waiting for {service}, which starts first", service),
             Self::Move(service) => sentence!("waiting for {service} to move or stop", service),
         })

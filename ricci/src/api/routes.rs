@@ -175,7 +175,7 @@ pub(crate) fn table() -> Vec<Route> {
         route(calls::PEER_IMAGES, "An archive of images, for another node.", applications::send_images).open(),
         route(calls::CONTAINERS, "The containers of a service. `log`: the name of one.", applications::containers)
             .named("Containers"),
-        route(calls::INSPECT_COPY, "Whether this node can hold a copy of a database.", servers::inspect_copy),
+        route(calls::INSPECT_COPY, "Whether this node can hold an instance of a database.", servers::inspect_copy),
         route(calls::SET_COPY_ASIDE, "Stop a database server and rename its data.", servers::set_copy_aside),
         route(calls::INSPECT_REPOSITORY, "What a repository of backups can restore.", servers::inspect_repository),
         route(calls::BACKUP_WORK, "Start or follow a step of a backup or a restore.", servers::follow_backup_work),
@@ -247,7 +247,7 @@ pub(crate) fn table() -> Vec<Route> {
         route(calls::UPDATE_PACKAGES, "Update all packages of this node.", package_updates::update).status(202),
         route(calls::TEST_FENCE, "Run a fence agent without switching power.", handlers::test_fence),
         route(calls::COROSYNC_TIMES, "The timeouts that corosync runs with.", corosync_times::show),
-        route(calls::FENCE_HARDWARE, "The management board and the watchdog of this node.", fence_tests::hardware),
+        route(calls::FENCE_HARDWARE, "The BMC and the watchdog of this node.", fence_tests::hardware),
         route(calls::FENCE_GUESTS, "The guests that a fence device can switch.", fence_tests::guests),
         route(calls::TEST_WATCHDOG, "Reset another node with its watchdog.", fence_tests::test_watchdog),
         route(calls::RESOURCE_AGENTS, "Resource agents installed on this node.", handlers::resource_agents)

@@ -223,7 +223,7 @@ async fn fetch(
 async fn project(application: &Application) -> Result<Project> {
     let mut project = docker_compose::resolve(application, &[]).await?.project;
     for part in &mut project.parts {
-        let id = application.images.get(&part.name).context("the Compose file has changed since the review")?;
+        let id = application.images.get(&part.name).context("the Compose file has changed since the preview")?;
         part.image_volumes =
             docker::image(&application.tag(&part.name, id)).await?.map(|it| it.volumes).unwrap_or_default();
     }

@@ -31,7 +31,7 @@ pub(super) async fn open_paths(ctx: &Context, reviewed: Option<FileSet>, is_aske
     if let Some(files) = reviewed {
         let is_open =
             lock(&ctx.kept.reviewed).as_ref().is_some_and(|(open, at)| *open == files && at.elapsed() < REVIEW_LIFE);
-        return if is_open { Ok(files) } else { Err(sentence!("another review has begun; try again")) };
+        return if is_open { Ok(files) } else { Err(sentence!("another preview has begun; try again")) };
     }
     let is_valid = |Proposal { files, declared, at, .. }: &Proposal| {
         at.elapsed() < PROPOSAL_LIFE && *declared == ctx.files && files.objection(&ctx.conf, &ctx.name).is_none()
@@ -143,7 +143,7 @@ pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: ScanTrigger)
             files = file_list(&paths)
         ),
         remedy: sentence!(
-            "If that is intended, add the comment node-specific to the file. To have the files follow the service, run: {command}",
+            "If that is intended, add the comment node-specific to the file. To synchronize the files, run: {command}",
             command
         ),
     })

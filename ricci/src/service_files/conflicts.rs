@@ -71,7 +71,8 @@ pub(super) fn of_conflict(
         }
     };
     let remedy = sentence!(
-        "{node} gets no files until you choose whose count; the others are kept as a version. For those of {from}, run: {command}",
+        "{node} gets no files until you choose which node's files to use; the others are kept as a version. To use \
+         those of {from}, run: {command}",
         node,
         from,
         command = sync_command(&ctx.name, from)

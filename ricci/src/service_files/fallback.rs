@@ -144,7 +144,7 @@ pub(super) fn problem(replica: &mut Replica, ctx: &Context) -> Result<Option<Sca
             files = file_list(&reverted)
         );
         let remedy = sentence!(
-            "Your changes are kept in {folder} on {node}. Make them again on the owner. To do without them, run: {keep}",
+            "Your changes are kept in {folder} on {node}. Make them again on the owner. To discard them, run: {keep}",
             folder,
             node = ctx.me,
             keep
@@ -160,7 +160,7 @@ pub(super) fn problem(replica: &mut Replica, ctx: &Context) -> Result<Option<Sca
     );
     let remedy = sentence!(
         "Your changes are kept in {folder} on {node}. Correct them, and make them again on the owner. To put them \
-            back as they were, run: {restore}. To do without them, run: {keep}",
+            back as they were, run: {restore}. To discard them, run: {keep}",
         folder,
         node = ctx.me,
         restore = format!("{} version={}", sync_command(&ctx.name, &ctx.me), fallback.replaced),

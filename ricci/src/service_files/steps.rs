@@ -208,7 +208,8 @@ async fn choose(ctx: &Context, version: Option<String>, also: BTreeSet<String>) 
         let taking = taking.await?;
         if !taking.plan.is_whole() {
             return Err(sentence!(
-                "the version has other settings in files that name a node: {files}. Change them by hand, or have them copied with also=",
+                "the version has different settings in files that contain a node name: {files}. Change them by hand, \
+                 or have them copied with also=",
                 files = file_list(&taking.plan.held)
             ));
         }

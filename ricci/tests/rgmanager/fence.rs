@@ -226,7 +226,7 @@ fn watchdog_that_is_busy_or_lacks_its_driver_is_named() {
     put("proc/cpuinfo", "flags : fpu hypervisor");
     put("proc/sys/kernel/osrelease", "6.1\n");
     put("sys/bus/pci/devices/0000:00:04.0/modalias", "pci:v00008086d000025ABsv00001AF4sd00001100bc08sc80i00\n");
-    assert!(problem().unwrap().contains("its kernel lacks the driver i6300esb. Boot the standard kernel"));
+    assert!(problem().unwrap().contains("its kernel does not have the driver i6300esb. Boot the standard kernel"));
     put("lib/modules/6.1/modules.dep", "kernel/drivers/watchdog/i6300esb.ko.zst:\n");
     assert_eq!(problem(), None, "rgmanager loads it");
     put("dev/watchdog0", "");

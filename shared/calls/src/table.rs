@@ -158,7 +158,7 @@ pub const SURVIVAL: Call<SurvivalQuery, Survival> =
     Call::new(Post, path::SURVIVAL).server_timeout_s(20).ability("predict failures");
 pub const ACCEPT_RISK: Call<status::risks::AcceptedRisk, ()> = Call::new(Post, path::RISKS);
 pub const REPEAT_CHECKS: Call<(), bool> =
-    Call::new(Post, path::TRIALS).server_timeout_s(10).ability("repeat its checks");
+    Call::new(Post, path::TRIALS).server_timeout_s(10).ability("repeat its readiness checks");
 pub const FAIL_SERVICE: Call<api::FailService, Answer> = Call::new(Post, path::FAIL_SERVICE);
 /// It disables up to four units, and systemd reloads its files for each.
 pub const FORGET_CLUSTER: Call<(), ()> =
@@ -198,7 +198,7 @@ pub const UPDATE_PACKAGES: Call<UpdatePackages, ()> =
 pub const TEST_FENCE: Call<api::FenceTest, api::FenceTestResponse> =
     Call::new(Post, path::FENCE_TEST).server_timeout_s(70);
 pub const FENCE_HARDWARE: Call<(), api::FenceHardware> =
-    Call::new(Get, path::FENCE_HARDWARE).server_timeout_s(30).ability("report its management board");
+    Call::new(Get, path::FENCE_HARDWARE).server_timeout_s(30).ability("report its BMC");
 pub const FENCE_GUESTS: Call<GuestQuery, GuestList> =
     Call::new(Post, path::FENCE_GUESTS).server_timeout_s(70).ability("list guests");
 pub const TEST_WATCHDOG: Call<api::WatchdogTest, api::FenceTestResponse> =

@@ -178,7 +178,7 @@ impl WeakPoint {
             }
             WeakPointCause::NoOtherNode { domain: None } => sentence!("No other node is available."),
             WeakPointCause::Blocked { reason } if is_lack_of_standby(reason) => {
-                sentence!("Commits wait for a standby, and none is left.")
+                sentence!("Commits wait for a replica, and none is left.")
             }
             // A failed trial never prevents a failover.
             WeakPointCause::Blocked { reason: Reason::Excluded { why } } if is_of_trial(why) => {
@@ -232,7 +232,7 @@ impl WeakPoint {
                 sentence!("Add a node to failover domain {domain}, or bring its other nodes back.", domain)
             }
             (WeakPointCause::Blocked { reason }, _) if is_lack_of_standby(reason) => {
-                sentence!("Give the database another standby, or let the primary continue alone with `mode=sync`.")
+                sentence!("Give the database another replica, or let the primary continue alone with `mode=sync`.")
             }
             (WeakPointCause::Blocked { reason: Reason::Frozen }, _) => {
                 sentence!("Unfreeze the service after maintenance.")

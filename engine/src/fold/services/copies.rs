@@ -177,7 +177,7 @@ impl ServiceRecord {
             }
             CopyState::Stopped => {
                 if self.copies.nodes.remove(&from).is_some() {
-                    let text = sentence!("The copy of {service} on {node} is stopped", service, node);
+                    let text = sentence!("The instance of {service} on {node} is stopped", service, node);
                     step.fact(FactSeverity::Info, FactKind::ServicePartial, text, None);
                 }
                 return;

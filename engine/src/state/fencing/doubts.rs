@@ -84,7 +84,7 @@ impl Doubt {
         let method = &method.name;
         let why = match self.cause {
             DoubtCause::OtherBoard => {
-                sentence!("{devices} does not have the address of the management board of {node}", devices, node)
+                sentence!("{devices} does not have the address of the BMC of {node}", devices, node)
             }
             DoubtCause::FencerWentDown => sentence!("{by} went down while it ran this method", by),
             DoubtCause::STOPPED_SBD if is_sbd => sentence!("sbd is stopped or has no watchdog"),
@@ -94,7 +94,7 @@ impl Doubt {
             DoubtCause::NoReboot => sentence!("{devices} reported success, but {node} kept running", devices, node),
             DoubtCause::ReportsOff => sentence!("{devices} reported {node} as off while it was running", devices, node),
             DoubtCause::OwnBoard => {
-                sentence!("{devices} has the address of the management board of {by}", devices, by)
+                sentence!("{devices} has the address of the BMC of {by}", devices, by)
             }
         };
         if self.cause.is_disproof() {
@@ -110,7 +110,7 @@ impl Doubt {
         let (advice, command) = match self.cause {
             DoubtCause::OwnBoard => (
                 sentence!(
-                    "Correct the address of {devices}. If you correct DNS or the board instead, then run on {host}:",
+                    "Correct the address of {devices}. If you correct DNS or the BMC instead, then run on {host}:",
                     devices,
                     host = self.by
                 ),

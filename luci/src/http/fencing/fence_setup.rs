@@ -144,7 +144,7 @@ fn read_login(fields: &Fields, agent: &str, wrong: &mut Vec<FieldError>) -> Attr
     let mut attributes: Attributes = fields.prefixed("a-").into_iter().filter(|(_, value)| !value.is_empty()).collect();
     for name in ["username", "password"] {
         if attributes.remove(name).is_none() {
-            wrong.push(FieldError::new(format!("a-{name}"), "enter the user name and the password of the boards"));
+            wrong.push(FieldError::new(format!("a-{name}"), "enter the user name and the password of the BMCs"));
         }
     }
     for name in attributes.keys().filter(|name| !options_of(agent).contains(&name.as_str())) {
@@ -167,7 +167,7 @@ fn check_addresses(fields: &Fields, conf: &Conf, wrong: &mut Vec<FieldError>) {
         if let Err(error) = check_host_name(&field, address) {
             wrong.push(error);
         } else if let Some(other) = owners.insert(address.to_lowercase(), &node.name) {
-            let text = sentence!("{other} has the same address; each node has a board of its own", other);
+            let text = sentence!("{other} has the same address; each node has a BMC of its own", other);
             wrong.push(FieldError::new(field, text));
         }
     }
@@ -176,7 +176,7 @@ fn check_addresses(fields: &Fields, conf: &Conf, wrong: &mut Vec<FieldError>) {
 /// A board for each node that has no device.
 fn boards(conf: &Conf, fields: &Fields) -> Result<Vec<PowerDevice>, AppError> {
     let agent = PLATFORMS[0].agents.iter().copied().find(|agent| *agent == fields.text("agent"));
-    let agent = agent.ok_or_else(|| AppError::field("agent", "choose the type of the boards"))?;
+    let agent = agent.ok_or_else(|| AppError::field("agent", "choose the type of the BMCs"))?;
     let mut wrong = Vec::new();
     let login = read_login(fields, agent, &mut wrong);
     check_addresses(fields, conf, &mut wrong);

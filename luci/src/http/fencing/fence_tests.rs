@@ -161,7 +161,7 @@ pub(in crate::http) async fn test_all(
         nodes.iter().map(|node| node.name.as_str()).filter(|it| named.iter().any(|one| one == it)).collect();
     let result = match fields.name_error(&cluster.name) {
         Some(error) => Err(AppError::field("type-name", error)),
-        None if names.is_empty() => Err(AppError::Conflict("the form names no node; reload the page".into())),
+        None if names.is_empty() => Err(AppError::Conflict("the form does not specify a node; reload the page".into())),
         None => app.prove_fencing(&who, &cluster, &names, Depth::EveryMethod).await,
     };
     respond(&app, who, result.map(|task| NextPage::task(&task)), |who, errors| all_page(&app, who, &cluster, errors))

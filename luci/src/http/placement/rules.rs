@@ -149,7 +149,7 @@ fn read_condition(fields: &Fields, _: &Conf) -> Result<(Vec<Edit>, Sentence), Ap
 
 fn read_deletion(fields: &Fields, _: &Conf) -> Result<(Vec<Edit>, Sentence), AppError> {
     let rule: PlacementRule = serde_json::from_str(fields.text("rule"))
-        .map_err(|_| AppError::Conflict("the form names no rule; reload the page".into()))?;
+        .map_err(|_| AppError::Conflict("the form does not specify a rule; reload the page".into()))?;
     let message = sentence!("placement rule deleted: {rule}", rule = rule.sentence());
     Ok((vec![Edit::RemoveRule { rule }], message))
 }

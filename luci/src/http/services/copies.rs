@@ -34,7 +34,7 @@ pub(super) async fn remove_form(
     let checked = edits::remove_copy(&known.document, &known.conf, (&name, node.as_str()), primary.as_ref());
     checked.map_err(|invalid| AppError::Conflict(invalid.text.into()))?;
     let back = service_address(&known.cluster, name.as_str());
-    let heading = Text::from(sentence!("Remove the copy of {name} on {node}", name = name.bare(), node));
+    let heading = Text::from(sentence!("Remove the replica of {name} on {node}", name = name.bare(), node));
     render(&ConfirmPage {
         shell: form_shell(&app, who, &known.cluster, &heading, "services").await?,
         heading,
@@ -60,7 +60,7 @@ pub(super) async fn remove(
     let name = ServiceName::parse(&service);
     let node = fields.text("node");
     let primary = app.primary_of(&cluster, &name);
-    let message = sentence!("copy of {name} removed from {node}", name = name.bare(), node);
+    let message = sentence!("replica of {name} removed from {node}", name = name.bare(), node);
     let done = app.change_conf(&who, &cluster, fields.base()?, &message, |current| {
         Ok(edits::remove_copy(&current.loaded.document, model(current)?, (&name, node), primary.as_ref())?)
     });
@@ -83,11 +83,13 @@ pub(super) async fn restart_form(
         "The primary is the last one, and stays on its node. Clients lose their connections when it restarts.".into(),
     ];
     if nodes.len() < 3 {
-        paragraphs
-            .push("While the only standby restarts, the primary is alone, or commits wait for that standby.".into());
+        paragraphs.push(
+            "While the only replica restarts, the primary runs without a replica, or commits wait for that replica."
+                .into(),
+        );
     }
     let back = service_address(&cluster, service.as_str());
-    let heading = Text::from(sentence!("Restart the copies of {name}", name));
+    let heading = Text::from(sentence!("Restart the instances of {name}", name));
     render(&ConfirmPage {
         shell: form_shell(&app, who, &cluster, &heading, "services").await?,
         button: heading.clone(),
@@ -137,7 +139,11 @@ fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
         return texts;
     }
     if database.is_some_and(DatabaseStatus::has_lost_roles) {
-        texts.push("The cluster cannot compare the copies: first set source in cluster.conf to the last primary. The others keep their data until you discard it.".into());
+        texts.push(
+            "The cluster cannot compare the instances: first set source in cluster.conf to the last primary. \
+            The others keep their data until you discard it."
+                .into(),
+        );
         return texts;
     }
     if database.is_some_and(|database| database.has_lost_first_start() || database.awaits_first_start()) {
@@ -147,8 +153,8 @@ fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
         return texts;
     }
     texts.push(
-        "The most advanced available copy becomes the primary. Commits that only a missing node has are lost, although \
-            clients were told that they were saved. How many there are cannot be known."
+        "The most advanced available instance becomes the primary. Commits that only a missing node has are lost, \
+            although clients were told that they were saved. How many there are cannot be known."
             .into(),
     );
     texts
@@ -167,17 +173,35 @@ async fn repair_page(
     let database = snapshot.live().and_then(|status| status.service(service)?.database.as_deref());
     let (heading, paragraphs): (Text, Vec<Text>) = match repair {
         Repair::Rebuild => (
-            sentence!("Rebuild the copy of {name} on {node}", name, node).into(),
-            vec![sentence!("{node} gets a new copy from the primary. Its old data folder is renamed and kept.", node).into()],
+            sentence!("Rebuild the replica of {name} on {node}", name, node).into(),
+            vec![
+                sentence!("{node} gets a new replica from the primary. Its old data folder is renamed and kept.", node)
+                    .into(),
+            ],
         ),
         Repair::Discard => (
             sentence!("Discard the data of {name} on {node}", name, node).into(),
-            vec![sentence!("The data folder on {node} is deleted, with anything that the primary does not have. {node} then gets a new copy.", node).into()],
+            vec![
+                sentence!(
+                    "The data folder on {node} is deleted, with anything that the primary does not have. {node} \
+                then gets a new replica.",
+                    node
+                )
+                .into(),
+            ],
         ),
         Repair::AcceptLoss => (sentence!("Accept a loss in {name}", name).into(), loss(database)),
         Repair::StartEmpty => (
             sentence!("Start {name} empty", name).into(),
-            vec![sentence!("{name} starts without the data that it has had. Nothing is deleted: a node that returns keeps its data until you discard it. Earlier backups stay, and new ones need another repository.", name).into()],
+            vec![
+                sentence!(
+                    "{name} starts without the data that it had before. Nothing is deleted: a node that returns \
+                keeps its data until you discard it. Earlier backups stay, and new ones need another \
+                repository.",
+                    name
+                )
+                .into(),
+            ],
         ),
     };
     let back = service_address(cluster, service.as_str());

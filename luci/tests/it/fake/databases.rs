@@ -96,7 +96,7 @@ async fn work(
         }
     });
     if matches!(kind, WorkKind::Restore { .. }) && server.fake.change(|world| world.databases.backups.is_slow) {
-        return Json(WorkState::Running { text: "replaying the log".into() });
+        return Json(WorkState::Running { text: "replaying the WAL".into() });
     }
     Json(WorkState::Done { text: Default::default(), at })
 }

@@ -258,7 +258,7 @@ async fn failed_trial_is_one_verdict_everywhere_and_the_nodes_keep_its_acceptanc
 pub(crate) fn qualified_yes(fake: &Fake, differences: &[&str]) {
     use model::status::{CheckCode, CheckResult};
     let node = "node2".into();
-    let why = model::sentence!("no test of it is known");
+    let why = model::sentence!("the cluster has no configuration test for it");
     let gap = model::sentence!("the configuration of {name}, because {why}", name = "shop.service", why);
     let checks = differences.iter().map(|text| CheckResult::new(CheckCode::Input, &node, *text));
     let checks: Vec<_> = checks.chain([CheckResult::skipped(CheckCode::Configuration, &node, gap)]).collect();
@@ -281,11 +281,14 @@ async fn yes_says_how_much_it_is_worth_and_each_difference_is_its_own_risk() {
     let page = stage.browser.wait_for("/clusters/alpha/checks", "last-run").await;
     let text = page.text();
     assert_eq!(text.matches("unless the plug of node1 is pulled, or the untested fencing fails").count(), 2, "{text}");
-    assert!(text.contains("no test of it is known") && page.body.contains("web/rehearse"), "{text}");
+    assert!(
+        text.contains("the cluster has no configuration test for it") && page.body.contains("web/rehearse"),
+        "{text}"
+    );
     problems(&mut stage, NO_PROBLEMS).await;
 
     qualified_yes(&stage.fake, &["first lack", "second lack"]);
-    problems(&mut stage, "a difference on node2 matters").await;
+    problems(&mut stage, "a configuration difference on node2 causes a failure").await;
     let until = backend::clock::date_text(backend::clock::now_ms());
     stage.done(RISKS, RISKS, &[("key", "failover/service:web/node2"), ("reason", "unused"), ("until", &until)]).await;
     problems(&mut stage, NO_PROBLEMS).await;

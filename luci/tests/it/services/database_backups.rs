@@ -116,7 +116,7 @@ async fn running_restore_is_canceled_before_it_replaces_the_data() {
     let mut admin = Script::new(&stage.luci, Role::Administrator).await;
     let (_, task) = admin.ask("POST", &format!("{API}/restore"), json!({ "time": TARGET.0, "confirm": "db" })).await;
     let page = format!("/tasks/{}", task["id"].as_str().unwrap());
-    assert!(stage.browser.wait_for(&page, "eplaying the log").await.text().contains("Cancel task"));
+    assert!(stage.browser.wait_for(&page, "eplaying the WAL").await.text().contains("Cancel task"));
     stage.done(&page, &format!("{page}/give-up"), &[]).await;
     let discarded = async {
         while !stage.fake.change(|world| world.databases.backups.work.contains(&WorkKind::Discard)) {
@@ -218,7 +218,7 @@ async fn overdue_backup_and_stuck_archive_are_problems_with_metrics() {
         });
     });
     stage.browser.wait_for("/clusters/alpha", "The backup of db is overdue").await;
-    let page = stage.browser.wait_for("/clusters/alpha", "The log of db is not being archived").await;
+    let page = stage.browser.wait_for("/clusters/alpha", "The WAL of db is not being archived").await;
     assert!(page.body.contains("db/back-up\"") && page.body.contains("db/backups\""), "{}", page.text());
     let metrics = stage.browser.get("/metrics").await.body;
     for (name, value) in [

@@ -101,7 +101,7 @@ async fn valkey_is_added_only_after_the_warning_about_lost_writes_and_without_cl
     assert!(!form.text().contains("Always two copies"), "{}", form.text());
     let entries = [&[("type", "valkey")][..], &ENTRIES[1..]].concat();
     let review = stage.browser.submit(&page, FORM, &entries).await;
-    assert!(review.text().contains("A failover can lose the last commits, and nobody"), "{}", review.text());
+    assert!(review.text().contains("A failover can lose the last commits, without asking"), "{}", review.text());
     let digest = review.hidden("accept").expect("a review");
     let accepted = stage.browser.submit(&page, FORM, &[&entries[..], &[("accept", digest.as_str())]].concat()).await;
     let task = accepted.location.clone().unwrap_or_else(|| panic!("{}", accepted.text()));
@@ -200,7 +200,7 @@ async fn rolling_restart_is_advised_after_an_upgrade_and_needs_current_standbys(
     stage.report(|it| it.copies[1].role = CopyRole::CatchingUp);
     stage.browser.wait_for(DB, "catching up").await;
     let (status, refusal) = script.ask("POST", api, json!({})).await;
-    assert!(status == 409 && refusal.to_string().contains("the copy on node2 is not up to date"), "{refusal}");
+    assert!(status == 409 && refusal.to_string().contains("the instance on node2 is not up to date"), "{refusal}");
 
     stage.report(|it| it.copies[1].figures.replaced_program = Some("/usr/bin/postgres".into()));
     stage.browser.wait_for(DB, "data-test=\"outdated-program\"").await;

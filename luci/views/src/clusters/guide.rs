@@ -174,11 +174,14 @@ impl GuideInput<'_> {
         let done = count > 0 || self.is_without_fencing();
         let text = match count {
             _ if self.is_without_fencing() => {
-                sentence!("The cluster has no fencing. Only services that you allow to do without it fail over.")
+                sentence!(
+                    "The cluster has no fencing. Only services that are set to fail over without fencing move to \
+                     another node."
+                )
             }
             0 => sentence!(
-                "A failed node must be off before its services start elsewhere. One form sets up the management boards \
-                and watchdogs of all nodes."
+                "A failed node must be off before its services start elsewhere. One form sets up the BMCs and \
+                watchdogs of all nodes."
             ),
             1 => sentence!("1 fence device is configured."),
             count => sentence!("{count} fence devices are configured.", count),
@@ -210,9 +213,9 @@ impl GuideInput<'_> {
             GuideChoice {
                 id: "device",
                 title: "Fence device",
-                text: "A power switch, a management controller (IPMI, iLO, iDRAC) or a hypervisor powers the node off \
-                    within seconds. If the device loses power together with the node, services stay down until you \
-                    confirm that the node is off.",
+                text: "A power switch, a BMC (IPMI, iLO, iDRAC) or a hypervisor powers the node off within \
+                    seconds. If the device loses power together with the node, services stay down until you confirm \
+                    that the node is off.",
                 in_use: has_device && !has_watchdog,
                 ways: vec![device],
             },

@@ -473,8 +473,8 @@ fn replica(service: &ServiceStatus, node: &NodeStatus) -> Option<CellKind> {
     Some(match copy.role {
         _ if node.fencing.is_some() => CellKind::Word("unknown"),
         CopyRole::Offline => CellKind::Word("offline"),
-        CopyRole::Streaming => CellKind::Replica("Standby · in sync"),
-        CopyRole::CatchingUp => CellKind::Replica("Standby · catching up"),
+        CopyRole::Streaming => CellKind::Replica("Replica · in sync"),
+        CopyRole::CatchingUp => CellKind::Replica("Replica · catching up"),
         role => CellKind::Replica(state_text::label(role)),
     })
 }

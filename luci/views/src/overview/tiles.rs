@@ -128,7 +128,7 @@ fn forecast(survival: &Survival, status: &ClusterStatus, events: &[Event]) -> Fo
     plugs.dedup();
     let plug = plugs.first().map(|only| match plugs.len() {
         1 => Text::from(only.sentence()),
-        _ => sentence!("the plug of a node is pulled").into(),
+        _ => sentence!("a node loses all power").into(),
     });
     let is_weak = is_fatal || plug.is_some();
     let forecasts = slowest(&survival.forecasts);

@@ -148,7 +148,12 @@ pub fn isolation_fields(kind: &str, attributes: &Attributes) -> Vec<Field> {
         ),
         make("__max_restarts", "Maximum restarts", "", Widget::Number),
         make("__restart_expire_time", "Forget restarts after", "", Widget::Text),
-        make("__max_failures", "Maximum failures", "Number of consecutive failed checks to tolerate.", Widget::Number),
+        make(
+            "__max_failures",
+            "Maximum failures",
+            "Number of consecutive failed status checks to tolerate.",
+            Widget::Number,
+        ),
         make("__failure_expire_time", "Forget failures after", "", Widget::Text),
         make("__enforce_timeouts", "Enforce timeouts", "If off, agents can run without a time limit.", Widget::Switch),
     ];

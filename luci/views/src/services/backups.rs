@@ -58,12 +58,12 @@ fn badge(status: Option<&BackupStatus>, has_faults: bool) -> Badge {
 
 fn faults(status: &BackupStatus) -> Vec<Text> {
     let all = [
-        status.archive_failure.as_ref().map(|it| sentence!("The log is not being archived: {why}", why = it.why)),
+        status.archive_failure.as_ref().map(|it| sentence!("The WAL is not being archived: {why}", why = it.why)),
         status.failure.as_ref().map(|it| sentence!("The last backup failed: {why}", why = it.why)),
         (status.is_overdue && status.failure.is_none()).then(|| sentence!("The backup is overdue.")),
         status
             .has_hole
-            .then(|| sentence!("The archive has a hole. Later times can be restored after the next backup.")),
+            .then(|| sentence!("The WAL archive has a gap. Later times can be restored after the next backup.")),
     ];
     all.into_iter().flatten().map(Text::from).collect()
 }
@@ -171,7 +171,7 @@ impl RepositoryFields {
         let has_secret = !present.key_id.is_empty();
         let secret = field("secret", "Secret key", ("It is stored only on the nodes.", ""), String::new());
         let endpoint = ("The HTTPS server of the bucket.", "s3.eu-central-1.amazonaws.com");
-        let authority = ("Only for a private authority: a file on every node.", "");
+        let authority = ("Only for a private CA. The file must exist on every node.", "");
         let bucket = vec![
             kept(field("endpoint", "Endpoint", endpoint, entries.endpoint.clone()), &present.endpoint),
             kept(field("region", "Region", ("", "us-east-1"), entries.region.clone()), &present.region),
@@ -213,7 +213,12 @@ fn encryption_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<Fi
     let is_stored = !present.encrypt.is_empty() && entries.passphrase.is_empty();
     let passphrase = field("passphrase", "Passphrase", (help, ""), "*".repeat(usize::from(is_stored)));
     let chosen = if entries.passphrase.is_empty() { &entries.encrypt } else { "yes" };
-    let encrypt = field("encrypt", "Encryption", ("A repository stays as it was created.", ""), chosen.to_owned());
+    let encrypt = field(
+        "encrypt",
+        "Encryption",
+        ("This cannot be changed after the repository is created.", ""),
+        chosen.to_owned(),
+    );
     vec![
         Field { widget: Widget::Secret, ..passphrase },
         options(encrypt, &[("", "automatic"), ("yes", "yes"), ("no", "no")]),
@@ -223,7 +228,7 @@ fn encryption_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<Fi
 pub fn schedule_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<Field> {
     let schedule = "daily 02:00, weekly sunday 02:00, hourly or every 6h, in the time zone of the nodes.";
     let keep = "How far back a restore must be possible, in days or weeks.";
-    let test = "A standby reads the whole repository, which can cost money.";
+    let test = "A replica reads the whole repository, which can cost money.";
     let choices = [("", "not decided"), ("weekly", "every week"), ("off", "never; I accept the risk")];
     let is_decided = present.repository.is_empty() || !present.test.is_empty();
     vec![
@@ -240,7 +245,11 @@ pub fn restore_fields<'a>(
 ) -> Vec<Field> {
     let help = "A time with its zone, an age such as 10m, or latest. Later commits are left out.";
     let time = field("time", "Point in time", (help, if is_test { "latest" } else { "" }), entries.time.clone());
-    let help = if is_test { "Default: a standby." } else { "It gets the primary. Default: the present one." };
+    let help = if is_test {
+        "Default: a replica."
+    } else {
+        "The node that runs the restored primary. Default: the current primary."
+    };
     let nodes = nodes.map(|node| (node.name.to_string(), node.name.as_str().into()));
     let stay = "Such as 2h, to dump a table from it. Empty: verify the backups and delete the folder.";
     let mut fields = vec![

@@ -119,7 +119,7 @@ impl CopiesCard {
             let actions = [
                 ("rebuild-copy", "Rebuild…", operator && is_standby && is_online && !is_foreign),
                 ("discard-data", "Discard data…", administrator && is_standby && is_stuck),
-                ("remove-copy", "Remove copy…", administrator && is_standby && database.copies.len() > 2),
+                ("remove-copy", "Remove replica…", administrator && is_standby && database.copies.len() > 2),
             ];
             let offered = actions.into_iter().filter(|(.., is_offered)| *is_offered).map(|(marker, label, _)| {
                 CopyAction { marker, label, url: format!("{path}/{marker}?node={}", encode(copy.node.as_str())) }
@@ -189,7 +189,7 @@ impl ReviewPart {
             other_data: review.other_data.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", "),
             replace: replace.to_owned(),
             digest: digest(review),
-            all_clear: "Every node can hold a copy.",
+            all_clear: "Every node can hold an instance.",
         }
     }
 }
@@ -210,9 +210,9 @@ fn mode_field(offer: &Offer, value: String) -> Field {
         ReplicationMode::Strict => "Always two copies",
         ReplicationMode::Async => "Asynchronous",
     };
-    let help = "Synchronous: a commit waits for a standby, if there is one. Always two copies: it always waits. \
+    let help = "Synchronous: a commit waits for a replica, if there is one. Always two copies: it always waits. \
         Asynchronous: a failover can lose the last commits.";
-    let only_async = "This server never waits for a standby. A failover can lose the last writes.";
+    let only_async = "This server never waits for a replica. A failover can lose the last writes.";
     let help = if offer.kind.is_like_redis() { only_async } else { help };
     Field {
         widget: Widget::Options,
@@ -230,7 +230,7 @@ pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) ->
     let nodes = conf.nodes.iter().map(|node| (node.name.to_string(), node.name.as_str().into()));
     let fields = vec![
         Field { required: true, ..text("name", "Service name", ("", "")) },
-        text("address", "IP address", ("It follows the primary.", "192.0.2.83/24")),
+        text("address", "IP address", ("This floating IP moves with the primary.", "192.0.2.83/24")),
         clients_field("They log in with a password. Default: the network of the address.", value("clients")),
         mode_field(offer, value("mode")),
         Field {
@@ -238,7 +238,11 @@ pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) ->
             choices: [(String::new(), "automatic".into())].into_iter().chain(nodes).collect(),
             ..text("source", "Use the data of", ("Default: the only node that has data, or an empty server.", ""))
         },
-        text("read_address", "Address for reading", ("Optional. It follows an up-to-date standby.", "")),
+        text(
+            "read_address",
+            "Address for reading",
+            ("Optional. This floating IP moves to a node with an up-to-date replica.", ""),
+        ),
         text("probe_port", "Probe port", (PROBE_HELP, "8008")),
     ];
     offered(offer, fields)
@@ -257,10 +261,10 @@ fn offered(offer: &Offer, fields: Vec<Field>) -> Vec<Field> {
 /// The fields of an existing database.
 pub fn settings_fields(offer: &Offer, [clients, mode, settings, access]: [String; 4]) -> Vec<Field> {
     let help =
-        "One name = value per line, for all copies. If a setting needs a restart, the copies restart one by one.";
+        "One name = value per line, for all instances. If a setting needs a restart, the instances restart one by one.";
     let settings = field("settings", "Server settings", (help, ""), settings);
-    let help = "Lines of pg_hba.conf, for all copies: type, database, user, address, method. The first match applies, \
-        before the client networks. Replication is always allowed.";
+    let help = "Lines of pg_hba.conf, for all instances: type, database, user, address, method. The first match \
+        applies, before the client networks. Replication is always allowed.";
     let fields = vec![
         clients_field("They log in with a password.", clients),
         mode_field(offer, mode),

@@ -45,8 +45,8 @@ impl Effect {
                 (sentence!("Disable {name}", name = services), text)
             }
             Command::Unfreeze { .. } => {
-                let text =
-                    "Checks and failover resume. If the service has failed meanwhile, it restarts or moves at once.";
+                let text = "Status checks and failover resume. If the service has failed meanwhile, it restarts or \
+                    moves at once.";
                 (sentence!("Unfreeze {services}", services), text)
             }
             Command::Lock => {

@@ -78,12 +78,12 @@ impl Form {
             Self::RemoveApplication => {
                 "The service leaves the cluster. One node runs its containers, with all their data."
             }
-            Self::AddFolder => "Two nodes get a copy of the folder. A write is complete when both have it.",
+            Self::AddFolder => "Two nodes get a replica of the folder. A write is complete when both have it.",
             Self::GrowFolder => "The service keeps running. A folder cannot shrink.",
             Self::RemoveFolder => "One node keeps the files in a plain folder. The service then runs only there.",
             Self::SyncFiles => {
-                "All nodes get the files of one, and keep what is replaced. From then on, changes on the owner reach \
-                    the standbys by themselves. No server is reloaded."
+                "The files of one node are copied to all others, which keep the replaced files as a version. From then \
+                    on, changes on the owner reach the failover nodes automatically. No server is reloaded."
             }
         }
     }
@@ -160,7 +160,9 @@ impl FormSubject {
         let needed = |label: &str, help, example| Field { required: true, ..text(label, help, example) };
         match name {
             "name" if is_folder => needed("Name", "", ""),
-            "name" => needed("Service name", "A new name, or that of the application that the project joins.", ""),
+            "name" => {
+                needed("Service name", "A new name, or the name of an existing application to add the project to.", "")
+            }
             "directory" => {
                 needed("Directory", "The folder with the Compose file, or with several running projects.", "/srv/shop")
             }
@@ -168,12 +170,12 @@ impl FormSubject {
             "probe_port" => text("Probe port", super::databases::PROBE_HELP, "8008"),
             "address" => text(
                 "IP address",
-                "It follows the application. A project that joins another needs none.",
+                "The floating IP of the application. Not needed if you add the project to an existing application.",
                 "192.0.2.80/24",
             ),
             "needed" => text(
                 "Containers that clients need",
-                "Only their failure moves the service. The review shows the default.",
+                "Only their failure moves the service. The preview shows the default.",
                 "web,db",
             ),
             "project" => {
@@ -189,9 +191,11 @@ impl FormSubject {
                 Field { required: is_folder, ..text("Size of the replicated folder", "It can grow later.", "20G") }
             }
             "paths" => needed("Files and folders", FILES_HELP, ""),
-            "version" => text("Version", "Only to bring back an earlier one.", ""),
+            "version" => text("Version", "Only needed to restore an earlier version.", ""),
             "except" => text("Exceptions", "Paths or names that stay on each node.", "*.local"),
-            "also" => text("Files that name a node", "These are copied nevertheless.", ""),
+            "also" => {
+                text("Files that contain a node name", "Files to synchronize even though they contain a node name.", "")
+            }
             "source" | "from" => {
                 let (label, help) =
                     if name == "from" { ("Use the files of", FILES_FROM_HELP) } else { ("Use the data of", "") };
@@ -206,7 +210,7 @@ impl FormSubject {
                 "With shared data: a folder outside of the directory that all nodes mount.",
                 "",
             ),
-            "space" => text("Space for the copies", SPACE_HELP, ""),
+            "space" => text("Space for the replicas", SPACE_HELP, ""),
             _ => text("Disks to erase", "Type the ID of each disk whose data may be erased.", ""),
         }
     }

@@ -82,9 +82,9 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
                 "gateway" => ("Gateway to check", Widget::Text),
                 "interface" => ("Network interface", Widget::Text),
                 "size" => ("Size of the replicated folder", Widget::Text),
-                "space" => ("Space for the copies", Widget::Text),
-                "units" => ("Further units", Widget::Text),
-                "files" => ("Files that follow the service", Widget::Text),
+                "space" => ("Space for the replicas", Widget::Text),
+                "units" => ("Additional units", Widget::Text),
+                "files" => ("Synchronized files", Widget::Text),
                 "files_from" => ("Use the files of", Widget::Text),
                 "page" => ("Page to check", Widget::Text),
                 "route_table" => ("Route table", Widget::Text),
@@ -99,7 +99,7 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
             field.label = "Shared disk".into();
             ("A blank disk, or one with a file system, that all nodes reach.", "/dev/disk/by-id/wwn-0x6001405a1")
         }
-        "size" => ("Instead of a shared disk: two nodes get a copy of the data.", "20G"),
+        "size" => ("Instead of a shared disk: the data is replicated between two nodes.", "20G"),
         "space" => (super::reviewed::SPACE_HELP, ""),
         "files" => (super::reviewed::FILES_HELP, ""),
         "files_from" => (super::reviewed::FILES_FROM_HELP, ""),
@@ -108,7 +108,8 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
         "units" => ("They run with the server, such as PHP-FPM or a timer. Separate them with commas.", ""),
         "port" => ("The client check connects to this port. Default: a port of the running server.", ""),
         "page" => (
-            "A path or URL that needs the back end. It and each other port that answers get a client check that only reports.",
+            "A path or URL that depends on the back end. It gets a report-only client check, as does every other open \
+             port.",
             "/health",
         ),
         "cloud" => ("Adds the agent that routes the address to the active node. Not tested in a cloud.", ""),

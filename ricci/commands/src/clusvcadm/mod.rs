@@ -41,10 +41,10 @@ usage: clusvcadm [action] [options]
     -U SERVICE               unfreeze
     -c SERVICE               convalesce: restart failed non-critical resources
     --rebuild SERVICE -m MEMBER
-                             make a new database copy; keep the old folder
+                             rebuild a database replica; keep the old folder
     --discard SERVICE -m MEMBER
-                             delete the data on MEMBER, and make a new copy
-    --accept-loss SERVICE    promote a copy although commits may be lost
+                             delete the data on MEMBER, and rebuild its replica
+    --accept-loss SERVICE    promote a replica although commits may be lost
     --start-empty SERVICE    start a database without the data that it has had
     -l                       lock services: nothing starts or moves
     -u                       unlock services
@@ -162,7 +162,7 @@ fn run(job: &Job) -> Result<u8, RequestError> {
         warn_of_files(job, &status, &request, owner);
     }
     if finished.code == ResultCode::Success && matches!(job.action, Action::Rebuild | Action::Discard) {
-        say("The new copy is made in the background; clustat shows the progress.\n");
+        say("The replica is rebuilt in the background; clustat shows the progress.\n");
     }
     Ok(finished.code.exit_status())
 }
@@ -216,7 +216,7 @@ fn opening(job: &Job) -> String {
         Action::Freeze => format!("{who} freezing {service}..."),
         Action::Unfreeze => format!("{who} unfreezing {service}..."),
         Action::Convalesce => format!("{who} convalescing {service}..."),
-        Action::Rebuild => format!("{who} rebuilding its copy of {service}..."),
+        Action::Rebuild => format!("{who} rebuilding its replica of {service}..."),
         Action::Discard => format!("{who} discarding its data of {service}..."),
         Action::AcceptLoss => format!("Accepting a loss of commits of {service}..."),
         Action::StartEmpty => format!("Starting {service} without its data..."),

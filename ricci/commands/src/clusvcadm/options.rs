@@ -26,9 +26,9 @@ pub const DEFINITION: Definition = Definition {
         value('Z', "SERVICE", SERVICE, "freeze SERVICE"),
         value('U', "SERVICE", SERVICE, "unfreeze SERVICE"),
         value('c', "SERVICE", SERVICE, "convalesce SERVICE"),
-        long_value("rebuild", "SERVICE", SERVICE, "make a new copy of the database on a member"),
-        long_value("discard", "SERVICE", SERVICE, "delete the data of a member, and make a new copy"),
-        long_value("accept-loss", "SERVICE", SERVICE, "promote a copy that may lack commits"),
+        long_value("rebuild", "SERVICE", SERVICE, "rebuild the database replica on a member"),
+        long_value("discard", "SERVICE", SERVICE, "delete the data of a member, and rebuild its replica"),
+        long_value("accept-loss", "SERVICE", SERVICE, "promote a replica that may be missing commits"),
         long_value("start-empty", "SERVICE", SERVICE, "start a database whose data is lost"),
         value('m', "MEMBER", MEMBER, "target member"),
         value('n', "MEMBER", MEMBER, "target member"),
@@ -241,11 +241,11 @@ pub(super) fn parse(arguments: Vec<String>) -> CliAction {
         return CliAction::Refused("Migration requires a target cluster member".into());
     }
     if matches!(action, Action::Rebuild | Action::Discard) && member.is_none() {
-        return CliAction::Refused("clusvcadm: name the node of the copy with -m MEMBER".into());
+        return CliAction::Refused("clusvcadm: specify the node of the replica with -m MEMBER".into());
     }
     if action == Action::AcceptLoss && member.is_some() {
         return CliAction::Refused(
-            "clusvcadm: --accept-loss takes no member; the most advanced copy is promoted".into(),
+            "clusvcadm: --accept-loss takes no member; the most advanced replica is promoted".into(),
         );
     }
     if action == Action::StartEmpty && member.is_some() {

@@ -104,7 +104,7 @@ impl Difference {
                 configured = list(conf.nodes.iter().map(|node| (node.name.as_str(), Some(node.id))))
             ),
             Self::Votes(setting) => {
-                sentence!("corosync on {node} does not count votes as cluster.conf does ({setting})", node, setting)
+                sentence!("corosync on {node} uses other quorum settings than cluster.conf ({setting})", node, setting)
             }
         };
         Alarm::new(AlarmKind::CorosyncDiffers, cause, remedy(node, corosync_conf), at)

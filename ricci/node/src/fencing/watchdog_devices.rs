@@ -63,7 +63,7 @@ impl UnusableReason {
                 sentence!("Remove it from /etc/modprobe.d, and run on {node}: modprobe {name}", node, name),
             ),
             Self::NoDriver(Module { name, is_installed: false }) => (
-                sentence!("its kernel lacks the driver {name}", name),
+                sentence!("its kernel does not have the driver {name}", name),
                 sentence!(
                     "Boot the standard kernel instead of a cloud kernel. On Ubuntu, install linux-modules-extra."
                 ),

@@ -71,7 +71,7 @@ impl LinkOutage<'_> {
             return sentence!("No network interface of {node} has its address {address}.", node = host, address);
         };
         if !interface.is_up() {
-            let advice = sentence!("Its interface is switched off. Run on {host}:", host);
+            let advice = sentence!("Its interface is down. Run on {host}:", host);
             Alarm::remedy_with(advice, format!("ip link set {} up", shell_word(&interface.name)))
         } else if !interface.works() {
             sentence!(

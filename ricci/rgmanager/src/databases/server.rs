@@ -249,7 +249,7 @@ impl Context {
         let parent = into.parent().unwrap_or(into);
         match super::folder::room(parent) {
             Some(room) if room.free < total.saturating_sub(bytes) => Err(format!(
-                "a new copy needs {} MB, but {} has only {} MB free; free space there, or discard the old data",
+                "a new replica needs {} MB, but {} has only {} MB free; free space there, or discard the old data",
                 total.saturating_sub(bytes) >> 20,
                 parent.display(),
                 room.free >> 20

@@ -224,7 +224,10 @@ impl<S: Server> CopyWorker<S> {
         };
         let folder = self.folder(&ctx.job)?;
         if is_writable && folder.holds == FolderContents::Copy && folder.note_writes().await? {
-            tracing::warn!("database {}: this copy was made writable outside of the cluster", ctx.job.database.name);
+            tracing::warn!(
+                "database {}: this instance was made writable outside of the cluster",
+                ctx.job.database.name
+            );
         }
         let is_emptied = folder.holds != FolderContents::Copy && matches!(seen.state, State::Primary { .. });
         ctx.reporter.note_server_error(is_emptied.then(|| lacks_data(&folder)).or_else(|| seen.write_error.clone()));
@@ -406,7 +409,7 @@ impl<S: Server> CopyWorker<S> {
         let why = match fit {
             FollowAbility::Stray => "it has a history that the cluster did not create".to_owned(),
             FollowAbility::NeedsCopy(why) => why,
-            _ if repair == Repair::SetAside => format!("it has commits that {source} lacks"),
+            _ if repair == Repair::SetAside => format!("it has commits that {source} does not have"),
             _ => match self.rewind(ctx, folder, source).await {
                 Ok(()) => return Ok(()),
                 Err(why) => format!("the rewind failed: {why}"),
@@ -414,14 +417,14 @@ impl<S: Server> CopyWorker<S> {
         };
         self.rebuilds.retain(|(term, at)| *term == ctx.job.term && at.elapsed() < REBUILDS_COUNT_FOR);
         if self.rebuilds.len() >= REBUILDS_MAX {
-            return Err(format!("{REBUILDS_MAX} new copies within an hour have not helped: {why}"));
+            return Err(format!("{REBUILDS_MAX} rebuilds within an hour have not helped: {why}"));
         }
         if may_wait && ctx.job.copies.len() > 2 {
             // The cluster withdraws this job if it is another copy's turn.
             ctx.reporter.tell(Condition::Diverged);
             tokio::time::sleep(CALM).await;
         }
-        tracing::warn!("database {name} needs a new copy on this node: {why}");
+        tracing::warn!("database {name} needs a new replica on this node: {why}");
         self.copy(ctx, source, kept_as).await?;
         self.rebuilds.push((ctx.job.term, Instant::now()));
         Ok(())
@@ -562,7 +565,7 @@ impl<S: Server> CopyWorker<S> {
     }
 
     async fn rewind(&mut self, ctx: &Context, folder: &Folder, source: &NodeName) -> DriverResult<()> {
-        tracing::info!("database {}: rewinding this copy to follow {source}", ctx.job.database.name);
+        tracing::info!("database {}: rewinding this instance to follow {source}", ctx.job.database.name);
         ctx.reporter.tell(Condition::Rewinding);
         self.server.rewind(ctx, source, folder).await?;
         folder.set_unfinished(false).await
@@ -604,7 +607,7 @@ impl<S: Server> CopyWorker<S> {
             (State::Promoting, _) => {}
             (State::Standby { .. }, Some(needed)) => {
                 if self.server.freeze(ctx).await? < needed {
-                    return Err("this copy is behind the position at which it was chosen as the primary".into());
+                    return Err("this instance is behind the position at which it was chosen as the primary".into());
                 }
             }
             (State::Down, _) => return Err(ended(ctx)),
@@ -737,7 +740,7 @@ fn lacks_data(folder: &Folder) -> String {
 
 /// Why a standby is none any more.
 fn left(ctx: &Context, state: &State) -> String {
-    if *state == State::Down { ended(ctx) } else { "the server is no longer a standby".into() }
+    if *state == State::Down { ended(ctx) } else { "the server is no longer a replica".into() }
 }
 
 fn ended(ctx: &Context) -> String {

@@ -106,7 +106,7 @@ fn has_not_stopped(service: &ServiceStatus) -> bool {
 fn waits_for(service: &ServiceStatus, now: Time) -> String {
     let name = service.name.bare();
     if service.unstopped_on.is_some() && service.state != ServiceState::Disabled {
-        return format!("the copy of {name} did not stop. Stop it manually");
+        return format!("the instance of {name} did not stop. Stop it manually");
     }
     if service.state == ServiceState::Failed {
         let why = service.failure.as_ref().map(Failure::text).unwrap_or_default();

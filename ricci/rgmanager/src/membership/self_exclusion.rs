@@ -64,12 +64,12 @@ impl Withdrawal {
         let absent = names(missing.iter().copied());
         let (cause, advice) = match missing.is_empty() {
             true => (
-                sentence!("{host} has left the cluster for a while, because it cannot join {others}", host, others),
+                sentence!("{host} has temporarily left the cluster, because it cannot join {others}", host, others),
                 sentence!("Compare the node lists and the MTU of the nodes. To try again now, run on {host}:", host),
             ),
             false => (
                 sentence!(
-                    "{host} has left the cluster for a while, because it reaches {others} but not {absent}",
+                    "{host} has temporarily left the cluster, because it reaches {others} but not {absent}",
                     host,
                     others,
                     absent

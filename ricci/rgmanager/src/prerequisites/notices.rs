@@ -30,7 +30,8 @@ pub(super) fn texts(
         Notice::Failing { container } => (
             sentence!("The container {container} of {name} is failing on {node}", container, name, node),
             sentence!(
-                "The service stays, because this container is not listed as needed. See: docker logs {container}",
+                "The service is not moved, because this container is not listed as needed. See: docker logs \
+                 {container}",
                 container
             ),
         ),
@@ -65,13 +66,14 @@ pub(super) fn texts(
         ),
         Notice::TwoSets { volume, former } => (
             sentence!(
-                "The volume {volume} of {name} was created anew; its former data is in {former}",
+                "The volume {volume} of {name} was re-created; its previous data is in {former}",
                 volume,
                 name,
                 former
             ),
             sentence!(
-                "To keep the new data, delete that folder on {node}. To return, freeze the service, stop the containers, and move it in place of {present}",
+                "To keep the new data, delete that folder on {node}. To go back to the previous data, freeze the \
+                 service, stop the containers, and move it in place of {present}",
                 node,
                 present = format!("{}/{volume}", application.volumes_folder())
             ),
@@ -151,7 +153,7 @@ pub(super) fn texts(
             ),
         ),
         Notice::NameTaken { volume } => (
-            sentence!("The volume {volume} on {node} has other data than {name} uses", volume, node, name),
+            sentence!("The volume {volume} on {node} differs from the data that {name} uses", volume, node, name),
             sentence!(
                 "docker compose would use it. Save what you need from it, then run there: docker volume rm {volume}",
                 volume

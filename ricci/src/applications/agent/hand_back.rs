@@ -44,7 +44,7 @@ async fn stored(application: &Application, project: &Project) -> Result<Vec<Mana
     });
     for ManagedVolume { name, .. } in &all {
         let folder = volumes::folder(application, name);
-        ensure!(!newer.contains_key(name), "{folder} lacks the newest data; restart the service first");
+        ensure!(!newer.contains_key(name), "{folder} does not have the newest data; restart the service first");
         let other = docker::volume(name).await?.filter(|it| it.device != folder);
         ensure!(
             other.is_none_or(|it| it.own_folder.is_some_and(|own| volumes::is_empty(&own))),

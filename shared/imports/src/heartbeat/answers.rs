@@ -146,6 +146,6 @@ mod tests {
         let mistakes = import(&[("watchdog", "maybe"), ("wachdog", "yes"), ("quorum-device", "")]).report.mistakes;
         let unused: Vec<&str> =
             mistakes.iter().filter(|it| it.rule == "answer-unused").map(|it| it.text.as_str()).collect();
-        assert_eq!(unused, ["the files raise no question wachdog", "the answer to watchdog must be yes or no"]);
+        assert_eq!(unused, ["the import has no question wachdog", "the answer to watchdog must be yes or no"]);
     }
 }

@@ -148,8 +148,10 @@ fn add(
             draft.is_complete = false;
             let text =
                 sentence!("{resource} has no direct equivalent: {reason}", resource = short(&resource.text()), reason);
-            let default =
-                sentence!("{service} lacks this resource and does not start automatically", service = draft.name);
+            let default = sentence!(
+                "{service} is imported without this resource and does not start automatically",
+                service = draft.name
+            );
             report.ask(place, "resource-missing", text, default);
         }
     }

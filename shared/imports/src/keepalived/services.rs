@@ -141,7 +141,7 @@ fn report(name: &str, peers: &Peers<'_>, has_targets: bool, ledger: &mut Ledger)
         let has_other_interface =
             |own: &Address| first.address(own.address).is_some_and(|other| other.interface != own.interface);
         if let Some(item) = group.items.first().filter(|_| group.addresses.iter().any(has_other_interface)) {
-            ledger.changed(*item, "the nodes name different interfaces, so the routing table chooses one");
+            ledger.changed(*item, "the nodes use different interfaces, so the routing table chooses one");
         }
         obstacle = obstacle
             .or_else(|| group.gaps.first().map(|gap| sentence!("{part} is not translated", part = ledger.text(*gap))));

@@ -274,7 +274,7 @@ fn replicated(cib: &Cib, primitive: &Primitive, ledger: &mut Ledger) -> Result<R
         _ if primitive.class != "ocf" => return Err("only OCF agents can be promoted".into()),
         1 => "",
         count if count >= copies.max(2) => "all",
-        _ => return Err("either one copy or all copies can be promoted".into()),
+        _ => return Err("either one instance or all instances can be promoted".into()),
     };
     if primitive.agent == "drbd" {
         ledger.changed(primitive.item, "requires DRBD 8.4 with the fence-peer handler /usr/libexec/ricci/fence_drbd");

@@ -196,7 +196,7 @@ fn device<'c>(cib: &Cib, primitive: &'c Primitive, sbd_disks: Option<String>) ->
     } else if !arguments.keys().all(|name| is_xml_name(name) && !matches!(name.as_str(), "name" | "agent")) {
         return Err("a parameter has an invalid name".into());
     } else if agent == sbd::AGENT && argument("devices").is_none() {
-        return Err("the CIB does not name the disks".into());
+        return Err("the CIB does not list the disks".into());
     } else if needs_address(agent) && argument("ip").is_none() && plugs.is_empty() {
         return Err("the fence device has no address".into());
     }

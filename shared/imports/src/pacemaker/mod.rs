@@ -124,7 +124,7 @@ pub fn import(input: &Input) -> Import {
     let names = [corosync.value("totem.cluster_name"), cib.property("cluster-name")];
     let name = names.into_iter().find(|name| !name.is_empty()).unwrap_or(CLUSTER_NAME);
     let document = if nodes.is_empty() {
-        report.error(File::Cib.whole(), "nodes-missing", "the files name no nodes", "add corosync.conf to the import");
+        report.error(File::Cib.whole(), "nodes-missing", "the files list no nodes", "add corosync.conf to the import");
         None
     } else {
         result::build(name, &nodes, &edits, &mut report)

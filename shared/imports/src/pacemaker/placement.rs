@@ -49,7 +49,7 @@ impl Placement {
     }
 }
 
-const COPIES_RUN_EVERYWHERE: &str = "no effect; the copies run on all nodes of the failover domain";
+const COPIES_RUN_EVERYWHERE: &str = "no effect; the instances run on all nodes of the failover domain";
 
 /// The placement of each unit, in the order of `Cib::units`. Reports the location constraints.
 pub(super) fn of_units(
@@ -141,7 +141,7 @@ impl Placement {
 
     fn add_targets(&mut self, cib: &Cib, location: &Location, targets: Vec<String>, ledger: &mut Ledger) {
         if cib.members(location.unit).iter().all(|member| has_copies(cib, member)) {
-            return ledger.changed(location.item, "no effect; copies also run on nodes that reach no target");
+            return ledger.changed(location.item, "no effect; instances also run on nodes that reach no target");
         }
         self.targets.extend(targets);
         ledger.changed(
@@ -169,9 +169,9 @@ fn targets_of(connectivity: &Connectivity, attributes: &[String]) -> Option<Vec<
 fn report_scores(cib: &Cib, location: &Location, scores: &[Option<i64>], ledger: &mut Ledger) {
     let is_replicated = cib.units[location.unit].shape == CloneKind::Promotable && !is_mirror(cib, location.unit);
     if is_replicated && location.role == Role::Promoted && scores.iter().flatten().any(|score| *score < 0) {
-        ledger.changed(location.item, "a node that must not have the primary has no copy either");
+        ledger.changed(location.item, "a node that must not have the primary has no instance either");
     } else if is_replicated && scores.iter().flatten().any(|score| *score > 0) {
-        ledger.changed(location.item, "part of the failover domain; the promotion score counts first");
+        ledger.changed(location.item, "part of the failover domain; the promotion score takes precedence");
     } else {
         ledger.translated(location.item, "part of the failover domain");
     }

@@ -215,7 +215,7 @@ impl Plan {
                     UnitDestination::Draft(index) => {
                         let Draft { name, kind, .. } = &self.drafts[index];
                         let text = match kind {
-                            Kind::Copies => sentence!("service {name} with a copy on each node", name),
+                            Kind::Copies => sentence!("service {name} with an instance on each node", name),
                             Kind::Service | Kind::Guest => sentence!("service {name}", name),
                         };
                         ledger.translated(item, text);

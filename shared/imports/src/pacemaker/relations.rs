@@ -17,7 +17,7 @@ use crate::report::Outcome;
 const CHAIN_MAX: usize = 50;
 
 const NO_PREFERENCE: &str = "no effect; this preference has no equivalent";
-const CIRCLE: &str = "the order forms a circle";
+const CIRCLE: &str = "the order constraints form a loop";
 
 /// What must start before each primitive or service.
 #[derive(Debug, Default)]
@@ -208,7 +208,7 @@ impl Relations<'_> {
             (_, Kind::Copies) if !self.services.add(other, own) => return Err(CIRCLE.into()),
             (_, Kind::Copies) => {
                 drafts[own].needs.insert(other);
-                sentence!("{name} runs only where a copy of {base} runs", name, base)
+                sentence!("{name} runs only where an instance of {base} runs", name, base)
             }
             _ => {
                 drafts[own].beside.insert(other);
@@ -271,7 +271,7 @@ impl Relations<'_> {
             drafts[own].needs.insert(other);
             return Ok((
                 Outcome::Changed,
-                sentence!("{name} runs only where a copy of {base} runs", name, base).into(),
+                sentence!("{name} runs only where an instance of {base} runs", name, base).into(),
             ));
         }
         let are_clones = [own, other].iter().all(|draft| drafts[*draft].kind == Kind::Copies);
@@ -285,7 +285,10 @@ impl Relations<'_> {
             sentence!("{name} waits for {base} if both are starting", name, base)
         };
         if are_clones && !draft.needs.contains(&other) {
-            return Ok((Outcome::Changed, sentence!("{name} waits for only one copy of {base}", name, base).into()));
+            return Ok((
+                Outcome::Changed,
+                sentence!("{name} waits for only one instance of {base}", name, base).into(),
+            ));
         }
         if orders_copies {
             return Ok((Outcome::Changed, sentence!("only the promotion waits: {order}", order = text).into()));

@@ -420,7 +420,7 @@ fn clone_keeps_its_order_its_colocation_with_another_clone_and_its_link_rule() {
             ("rm/service/require", "at_least", &["1"]),
         ],
     );
-    assert_line(&import, "rsc_order x", Changed, "only one copy of link");
+    assert_line(&import, "rsc_order x", Changed, "only one instance of link");
 }
 
 #[test]

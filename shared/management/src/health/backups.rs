@@ -54,7 +54,7 @@ fn standby(service: &ServiceStatus, copy: &CopyStatus) -> Option<Problem> {
 fn archive(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
     let name = service.name.bare();
     Some(match &backup.archive_failure {
-        Some(failure) => problem(service, "archive", sentence!("The log of {name} is not being archived", name))
+        Some(failure) => problem(service, "archive", sentence!("The WAL of {name} is not being archived", name))
             .cause(&failure.why)
             .since(failure.at)
             .next(match backup.room_minutes.map(state_text::minutes) {
@@ -63,16 +63,16 @@ fn archive(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> O
                     node,
                     time
                 ),
-                None => sentence!("New commits cannot be restored, and the log fills the disk of the primary."),
+                None => sentence!("New commits cannot be restored, and the WAL fills the disk of the primary."),
             })
             .advice(sentence!(
                 "Repair the repository, or choose another one: ccs -h {node} --setbackup {name} repository=…",
                 node,
                 name
             )),
-        None if backup.has_hole => problem(service, "hole", sentence!("The archive of {name} has a hole", name))
+        None if backup.has_hole => problem(service, "hole", sentence!("The WAL archive of {name} has a gap", name))
             .cause(sentence!("these times can be restored: {periods}", periods = state_text::periods(&backup.periods)))
-            .next(sentence!("A new backup follows by itself. Times after its end can be restored again.")),
+            .next(sentence!("A new backup starts automatically. Times after its end can be restored again.")),
         None => return None,
     })
 }
@@ -103,13 +103,14 @@ fn damaged_pages(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName
     let name = service.name.bare();
     let last = backup.last.as_ref().filter(|last| last.has_page_errors)?;
     let advice = sentence!(
-        "Check the disk of the primary. Switch to a standby, rebuild the former primary, then run: ccs -h {node} --runbackup {name}",
+        "Check the disk of the primary. Switch to a replica, rebuild the former primary, then run: ccs -h {node} \
+         --runbackup {name}",
         node,
         name
     );
     let problem = problem(service, "pages", sentence!("The last backup of {name} has found damaged pages", name))
         .since(last.finished)
-        .next(sentence!("The last sound backup and all later ones are kept, so the repository grows."));
+        .next(sentence!("The last undamaged backup and all later ones are kept, so the repository grows."));
     Some(problem.advice(advice))
 }
 

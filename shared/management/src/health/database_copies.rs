@@ -44,10 +44,11 @@ impl CopyContext<'_> {
         let node = &self.copy.node;
         let figures = &self.copy.figures;
         let summary =
-            sentence!("The copy of {name} on {node} was promoted or changed outside of the cluster", name, node);
+            sentence!("The instance of {name} on {node} was promoted or changed outside of the cluster", name, node);
         let problem = self.problem("stray", summary);
         if figures.is_stray {
-            let next = sentence!("This copy is not promoted. The primary sends a new one, and the old folder is kept.");
+            let next =
+                sentence!("This replica is not promoted. The primary sends a new one, and the old folder is kept.");
             return Some(
                 problem
                     .next(next)
@@ -72,9 +73,9 @@ impl CopyContext<'_> {
                 .problem("disk", sentence!("{name} cannot write on {node}", name, node))
                 .error()
                 .cause(why)
-                .next(sentence!("The primary moves as soon as a standby has room and every commit.")),
+                .next(sentence!("The primary moves as soon as a replica has room and every commit.")),
             Some(why) => {
-                self.problem("disk", sentence!("The copy of {name} on {node} cannot write", name, node)).cause(why)
+                self.problem("disk", sentence!("The instance of {name} on {node} cannot write", name, node)).cause(why)
             }
             None => self
                 .problem("disk", sentence!("The disk of {name} on {node} is nearly full", name, node))
@@ -111,11 +112,11 @@ impl CopyContext<'_> {
             ),
             false => sentence!("Install and configure the server in the same way on all nodes."),
         };
-        let summary = sentence!("{node} lacks what {name} needs as the primary", node, name);
+        let summary = sentence!("{node} is missing something that {name} needs as the primary", node, name);
         let mut problem = self.problem("needs", summary).cause(missing.join("; ")).advice(advice);
         if figures.has_other_collation && self.database.primary.as_ref() == Some(node) {
-            problem =
-                problem.next(sentence!("The indexes were written with another sort order, so queries can miss rows."));
+            problem = problem
+                .next(sentence!("The indexes were written with a different collation, so queries can miss rows."));
         }
         (!missing.is_empty()).then_some(problem)
     }
@@ -135,7 +136,7 @@ impl CopyContext<'_> {
         let advice = match is_unsafe {
             true => sentence!("Commits can be lost with this value. Undo it on {node}: {undo}", node, undo),
             false => sentence!(
-                "Undo each on {node} ({undo}), or use them on all copies: ccs --setparameter {name} {values}",
+                "Undo each on {node} ({undo}), or use them on all instances: ccs --setparameter {name} {values}",
                 node,
                 undo,
                 name,

@@ -44,8 +44,8 @@ fn advise_without_data(service: &ServiceStatus, database: &DatabaseStatus, probl
         && database.copies.iter().all(|copy| copy.role == CopyRole::Empty);
     if let Some(problem) = problems.iter_mut().find(|problem| has_no_data && is_outage(service, problem)) {
         let advice = sentence!(
-            "No copy has data: check that its disk is mounted, or restore a backup. To begin anew, remove the database \
-                and add it again."
+            "No instance has data: check that its disk is mounted, or restore a backup. To begin anew, remove the \
+                database and add it again."
         );
         problem.advice = Some(advice.into());
     }
@@ -65,8 +65,8 @@ fn advise_on_source(
     }
     if let Some(problem) = problems.iter_mut().find(|problem| is_outage(service, problem)) {
         let advice = sentence!(
-            "Check that {node} is in the failover domain of {name}, and that source in cluster.conf names the node with \
-                the data.",
+            "Check that {node} is in the failover domain of {name}, and that source in cluster.conf is set to the \
+                node with the data.",
             node,
             name = service.name.bare()
         );
@@ -147,14 +147,14 @@ pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database:
         advice_without_data(name, database)
     } else if database.has_lost_roles() {
         sentence!(
-            "The saved roles of the copies are lost. Set source in cluster.conf to the last primary, then continue \
+            "The saved roles of the instances are lost. Set source in cluster.conf to the last primary, then continue \
                 with its data: clusvcadm --accept-loss {name}",
             name
         )
     } else if database.awaits_first_start() {
         sentence!(
-            "Bring {nodes} back, and the database starts by itself. To start it now, without any data that is only \
-                there: clusvcadm --accept-loss {name}",
+            "Bring {nodes} back, and the database starts by itself. To start it now, and lose any data that exists \
+                only there: clusvcadm --accept-loss {name}",
             nodes = super::problem::list(nodes),
             name
         )
@@ -182,10 +182,10 @@ fn unprotected(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Pro
     let problem = |summary| Problem::new(ProblemKind::Replication, service.name.as_str(), summary);
     let problem = match database.protection {
         Protection::Alone => problem(sentence!("New commits of {name} are only on {node}", name, node))
-            .next(sentence!("If {node} fails before a standby has caught up, {name} waits for it.", node, name)),
-        Protection::CommitsWait => problem(sentence!("{name} cannot commit: no standby confirms", name))
+            .next(sentence!("If {node} fails before a replica has caught up, {name} waits for it.", node, name)),
+        Protection::CommitsWait => problem(sentence!("{name} cannot commit: no replica confirms", name))
             .error()
-            .next(sentence!("Commits continue as soon as a standby has caught up.")),
+            .next(sentence!("Commits continue as soon as a replica has caught up.")),
         Protection::TwoNodes | Protection::Asynchronous | Protection::NoPrimary => return None,
     };
     let others = || database.copies.iter().filter(|copy| copy.node != *node);
@@ -196,8 +196,8 @@ fn unprotected(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Pro
         matches!(copy.role, Streaming | CatchingUp | Starting | Copying | Rewinding)
     });
     let advice = match is_coming {
-        true => sentence!("Keep {node} running until a standby has caught up.", node),
-        false => sentence!("Bring a node with a copy back into service, or add a copy on another node."),
+        true => sentence!("Keep {node} running until a replica has caught up.", node),
+        false => sentence!("Bring a node with a replica back online, or add a replica on another node."),
     };
     let problem = problem.cause(Text::clauses(states.map(Text::from))).advice(advice);
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
@@ -236,7 +236,7 @@ fn replaced_program(service: &ServiceStatus, database: &DatabaseStatus) -> Optio
     let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{}/program", service.name), summary)
         .cause(sentence!("{program} was replaced after the server started", program))
         .advice(sentence!(
-            "Upgrade all nodes, then restart the copies one by one: ccs -h {first} --restartdatabase {name}",
+            "Upgrade all nodes, then restart the instances one by one: ccs -h {first} --restartdatabase {name}",
             first,
             name
         ));
@@ -255,9 +255,9 @@ fn unusable(service: &ServiceStatus, database: &DatabaseStatus, copy: &CopyStatu
             problem(sentence!("The server of {name} on {node} is too old to follow the primary", name, node))
                 .advice(sentence!("Its data is kept. Put {node} in standby, and upgrade it.", node))
         }
-        CopyRole::Failed => problem(sentence!("The copy of {name} on {node} has failed", name, node))
+        CopyRole::Failed => problem(sentence!("The instance of {name} on {node} has failed", name, node))
             .advice(sentence!(
-                "Remove the cause; the node retries by itself. For a new copy: clusvcadm --rebuild {name} -m {node}",
+                "Remove the cause; the node retries by itself. For a new replica: clusvcadm --rebuild {name} -m {node}",
                 name,
                 node
             ))
@@ -266,15 +266,19 @@ fn unusable(service: &ServiceStatus, database: &DatabaseStatus, copy: &CopyStatu
             .advice(sentence!("Save what you need of it, then run: clusvcadm --discard {name} -m {node}", name, node))
             .remedies([Remedy::DiscardData { service: full_name, node: node.clone() }]),
         _ if copy.figures.obstacle.is_none() => return None,
-        _ if database.primary.is_some() => problem(sentence!("The copy of {name} on {node} is not ready", name, node))
-            .advice(sentence!(
-                "Remove the cause; the node retries by itself. For a new copy: clusvcadm --rebuild {name} -m {node}",
-                name,
-                node
-            ))
-            .remedies([Remedy::RebuildCopy { service: full_name, node: node.clone() }]),
-        _ => problem(sentence!("The copy of {name} on {node} is not ready", name, node))
-            .advice(sentence!("To continue without this copy, run on {node}: systemctl stop rgmanager", node)),
+        _ if database.primary.is_some() => problem(sentence!(
+            "The instance of {name} on {node} is not ready",
+            name,
+            node
+        ))
+        .advice(sentence!(
+            "Remove the cause; the node retries by itself. For a new replica: clusvcadm --rebuild {name} -m {node}",
+            name,
+            node
+        ))
+        .remedies([Remedy::RebuildCopy { service: full_name, node: node.clone() }]),
+        _ => problem(sentence!("The instance of {name} on {node} is not ready", name, node))
+            .advice(sentence!("To continue without this instance, run on {node}: systemctl stop rgmanager", node)),
     };
     let problem = problem.cause(copy.failure.clone().or_else(|| copy.figures.obstacle.clone()).unwrap_or_default());
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })

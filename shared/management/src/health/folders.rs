@@ -42,14 +42,14 @@ fn unprotected(service: &ServiceStatus, folder: &FolderStatus) -> Option<Problem
     // Without figures, so that the text does not change every second.
     let states = others().map(|copy| sentence!("{node}: {role}", node = copy.node, role = state_text::role(copy)));
     let advice = match others().any(|copy| copy.report.state == FolderState::Copying) {
-        true => sentence!("Keep {node} running until a standby has caught up.", node),
-        false => sentence!("Bring the other copy back into service. It catches up by itself."),
+        true => sentence!("Keep {node} running until a replica has caught up.", node),
+        false => sentence!("Bring the node with the other replica back online. It catches up by itself."),
     };
     let summary = sentence!("New writes to the folder {name} are only on {node}", name, node);
     let problem = Problem::new(ProblemKind::Replication, &format!("{}/{name}", service.name), summary)
         .cause(Text::clauses(states.map(Text::from)))
         .next(sentence!(
-            "If {node} fails before a standby has caught up, {name} waits for it.",
+            "If {node} fails before a replica has caught up, {name} waits for it.",
             node,
             name = service.name.bare()
         ))

@@ -80,9 +80,9 @@ impl TaskActivity {
         status.services.iter().filter(|it| it.database.is_some() || !it.folders.is_empty()).find_map(|service| {
             let name = service.name.bare();
             let kinds = [
-                (titles::creation(name, cluster), sentence!("making the copies of {name}", name)),
-                (titles::backup_setup(name, cluster), sentence!("preparing the copies of {name} for backups", name)),
-                (titles::rolling_restart(name, cluster), sentence!("restarting the copies of {name}", name)),
+                (titles::creation(name, cluster), sentence!("making the replicas of {name}", name)),
+                (titles::backup_setup(name, cluster), sentence!("preparing the instances of {name} for backups", name)),
+                (titles::rolling_restart(name, cluster), sentence!("restarting the instances of {name}", name)),
             ];
             let (title, activity) = kinds.into_iter().find_map(|(title, activity)| Some((known(title)?, activity)))?;
             Some(Self { service: Some(service.name.clone()), ..work(WorkKind::Copies, title, activity) })

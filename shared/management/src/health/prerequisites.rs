@@ -37,7 +37,7 @@ fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Prerequ
     let name = folder.name.as_str();
     let node = &copy.node;
     let word = shell_word(&folder.name);
-    let outdated = || sentence!("The copy of the folder {name} on {node} may lack writes", name, node);
+    let outdated = || sentence!("The replica of the folder {name} on {node} may be missing recent writes", name, node);
     let (code, summary, advice, command) = match (copy.report.state, folder.protection()) {
         (FolderState::DiskFailed, _) => (
             "folder-disk-failed",
@@ -54,7 +54,7 @@ fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Prerequ
         (FolderState::Disconnected, _) => (
             "folder-disconnected",
             sentence!("The folder {name} is disconnected on {node}", name, node),
-            sentence!("After a split brain, choose a copy on the Storage page. Otherwise run on {node}:", node),
+            sentence!("After a split brain, choose a replica on the Storage page. Otherwise run on {node}:", node),
             Some(format!("drbdadm connect {word}")),
         ),
         (FolderState::Outdated, FolderProtection::Alone(other)) => {
@@ -69,7 +69,8 @@ fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Prerequ
             "folder-outdated",
             outdated(),
             sentence!(
-                "Bring the other node back. If its copy is lost for good, accept a loss on {node}: drbdadm primary --force {name}",
+                "Bring the other node back. If its replica is lost for good, accept the data loss on {node}: drbdadm \
+                 primary --force {name}",
                 node,
                 name
             ),
@@ -114,7 +115,7 @@ fn of_fault<'a>(
             Some("systemctl restart docker".to_owned()),
         ),
         ApplicationFault::NoImage => {
-            ("image-missing", sentence!("{node} lacks an image of {name}", node, name), run, update("same"))
+            ("image-missing", sentence!("{node} is missing an image of {name}", node, name), run, update("same"))
         }
         ApplicationFault::OtherImages => {
             ("images-differ", sentence!("{name} runs images that only {node} has", name, node), run, update("local"))

@@ -230,7 +230,7 @@ impl Remedy {
             Self::Start { .. } => sentence!("Retry now"),
             Self::AcceptLoss { .. } => sentence!("Accept a loss…"),
             Self::StartEmpty { .. } => sentence!("Start empty…"),
-            Self::RebuildCopy { node, .. } => sentence!("Rebuild the copy on {node}…", node),
+            Self::RebuildCopy { node, .. } => sentence!("Rebuild the replica on {node}…", node),
             Self::DiscardData { node, .. } => sentence!("Discard the data on {node}…", node),
             Self::MoveTo { node, .. } => sentence!("Try again on {node}…", node),
             Self::CheckAgain => sentence!("Check again"),

@@ -209,7 +209,7 @@ fn down(service: &ServiceStatus) -> Problem {
         (ServiceState::Stopped | ServiceState::Recoverable, Some(waits)) => problem(&waits.text(), is_down)
             .cause(waits.sentence())
             .next(sentence!("Waiting services start as soon as the cause is removed."))
-            .advice(sentence!("To see what each node lacks, run: clustat --why {name}", name = full_name)),
+            .advice(sentence!("To see why each node cannot run it, run: clustat --why {name}", name = full_name)),
         _ => own(is_down).next(sentence!("The cluster is recovering {name}.", name)),
     }
 }

@@ -16,7 +16,7 @@ pub fn slow_board(device: &FenceInstance, took_ms: u64) -> Option<Sentence> {
         return None;
     }
     Some(sentence!(
-        "{device} needs {seconds} s for each call without cipher=3, and a failover waits for several calls",
+        "Without cipher=3, each call to {device} takes {seconds} s, and a failover needs several calls",
         device = device.device,
         seconds = took_ms / 1000
     ))
@@ -25,7 +25,7 @@ pub fn slow_board(device: &FenceInstance, took_ms: u64) -> Option<Sentence> {
 /// For a device that cluster.conf has.
 pub fn cipher_advice(device: &FenceInstance) -> Sentence {
     sentence!(
-        "Set the cipher suite; newer boards may need 17 instead. Run: ccs --setfencedev {device} cipher=3",
+        "Set the cipher suite; newer BMCs may need 17 instead. Run: ccs --setfencedev {device} cipher=3",
         device = shell_word(&device.device)
     )
 }

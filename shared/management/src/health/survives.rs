@@ -17,7 +17,7 @@ use crate::health::prerequisites::lacks;
 pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> ReadinessAnswer {
     let unknown = |why: Sentence| ReadinessStatus::Unknown.because(why, None);
     let (Some(cluster), Some(evidence)) = (&status.evidence, &service.evidence) else {
-        return unknown(sentence!("the release on the reporting node does not check standbys"));
+        return unknown(sentence!("the release on the reporting node does not check failover nodes"));
     };
     // It runs while a node is lost, and nothing is predicted meanwhile.
     let is_only_member = |owner: &NodeName| status.nodes.iter().all(|it| it.name == *owner || !it.online);
@@ -42,7 +42,7 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Readi
     let Some(node) = &service.owner else {
         return ReadinessAnswer {
             unless,
-            ..ReadinessStatus::Yes.because(sentence!("another copy keeps running"), None)
+            ..ReadinessStatus::Yes.because(sentence!("another instance keeps running"), None)
         };
     };
     if let Some(why) = evidence.failed_everywhere() {
@@ -55,7 +55,7 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Readi
     let Some(trial) = evidence.successor() else {
         return unknown(match evidence.unfinished() {
             Some(CheckResult { node, text, .. }) => sentence!("{node} has not checked {text}", node, text),
-            None => sentence!("no standby has reported its checks"),
+            None => sentence!("no failover node has reported its readiness checks"),
         });
     };
     let method = cluster.fences(node).filter(|_| !evidence.skips_fencing);
@@ -111,7 +111,7 @@ fn last_run(service: &ServiceStatus, NodeTrial { node, served, .. }: &NodeTrial)
     let text = match served {
         Some(served) if served.had_clients => sentence!("it has served clients on {node}", node),
         Some(_) => sentence!("it has run on {node}, without a client check", node),
-        None => sentence!("{node} has no record of serving it", node),
+        None => sentence!("{node} has no record of ever running it", node),
     };
     let command = format!(
         "ccs -h {} --rehearse {}",

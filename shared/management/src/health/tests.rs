@@ -204,7 +204,7 @@ fn advice_for_a_waiting_database_fits_its_nodes() {
         ("first-start", 0, "absent", "empty", true, "Bring node2 back, and the database starts by itself."),
         ("newer-record", 0, "member", "empty", true, "If the database has run on node2,"),
         ("newer-record", 1, "member", "waiting", true, "To continue now"),
-        ("missing-copies", 1, "member", "empty", false, "No copy has data"),
+        ("missing-copies", 1, "member", "empty", false, "No instance has data"),
     ] {
         let why = json!({ "cause": cause, "nodes": ["node2"] });
         let copies = [model::status::CopyStatus {

@@ -243,7 +243,7 @@ fn of_trial(service: &ServiceStatus, trial: &NodeTrial, is_accepted: impl Fn(&st
                     node,
                     command = commands::of_request(&Command::move_to(service.name.clone(), node.clone()))
                 ),
-                (_, CheckState::Differs) => sentence!("Make the nodes equal, or accept this difference."),
+                (_, CheckState::Differs) => sentence!("Configure both nodes the same way, or accept this difference."),
                 _ => sentence!("Remove the cause on {node}; the node retries by itself.", node),
             })
         });
@@ -320,7 +320,7 @@ fn untested_backups(service: &ServiceStatus, known: &[Problem]) -> Option<Proble
     let summary = sentence!("No restore of {name} has been tested", name);
     let problem = Problem::new(ProblemKind::NoEvidence, &format!("{}/restore", service.name), summary);
     let problem = match backup.tests_weekly {
-        Some(_) => problem.next(sentence!("A standby tests a restore after the first backup.")),
+        Some(_) => problem.next(sentence!("A replica tests a restore after the first backup.")),
         None => problem.advice(sentence!(
             "Turn on weekly tests, or decline them with test=off: ccs -h {node} --setbackup {name} test=weekly",
             node,

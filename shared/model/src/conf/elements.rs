@@ -262,7 +262,8 @@ const SERVICE: &[Attribute] = &[
         .default("one"),
     text(
         "needs",
-        "The service runs only on nodes that have a copy of these databases or services with copies=\"all\". Separated by commas.",
+        "The service runs only on nodes that have an instance of these databases or services with copies=\"all\". \
+         Separated by commas.",
     ),
     text("tags", "Words for filters and for operators who manage only some services. Separated by commas."),
     text("instance", "The name that agents see. A rename sets it to the first name; changing it restarts the service."),
@@ -284,7 +285,10 @@ const SERVICE: &[Attribute] = &[
     .default("1"),
     attribute("allow_leftovers", Values::OnOff("1", "0"), "1: processes of its servers may outlive a stop.")
         .default("0"),
-    text("files", "Changes to these files and folders on the owner are copied to the standbys. Separated by commas."),
+    text(
+        "files",
+        "Changes to these files and folders on the owner are copied to the failover nodes. Separated by commas.",
+    ),
     text("files_except", "Paths or names in those that are not copied. An asterisk stands for any text."),
 ];
 
@@ -340,7 +344,7 @@ pub const ACTION: Element = element(
 /// `<database>` below a service.
 pub const DATABASE: Element = element(
     databases::ELEMENT,
-    "A replicated database. Every node of the service's failover domain has a copy; the owner has the primary.",
+    "A replicated database. Every node of the service's failover domain has an instance; the owner has the primary.",
     &[
         text("name", "Unique in the cluster. Another name means another database.").required(),
         attribute("type", Values::Words(&DatabaseKind::NAMES), "The server. redis and valkey are always asynchronous.")
@@ -348,23 +352,27 @@ pub const DATABASE: Element = element(
         attribute(
             "mode",
             Values::Words(&ReplicationMode::NAMES),
-            "sync: a commit waits for one standby, if there is one. strict: it always does. async: it never does.",
+            "sync: a commit waits for one replica, if there is one. strict: it always does. async: it never does.",
         )
         .default("sync"),
         attribute("port", PORT, "Default: the usual port of the server."),
         text("version", "The major version of the server, if several are installed.").example("15"),
         attribute("directory", Values::Path, "The data folder. Default: the folder of the distribution."),
-        text("source", "The node whose data is used at the first start. Default: the first node with a copy."),
+        text("source", "The node whose data is used at the first start. Default: the first node with an instance."),
         text("clients", "The networks from which clients may log in.").example("192.0.2.0/24"),
         text("password", "The password of the replication account."),
         text("user", "An account for clients. It is created with a database of the same name, if it is missing."),
         text("user_password", "The password of that account."),
-        attribute("restart", COUNT, "A higher number restarts the copies one by one. ccs --restartdatabase sets it."),
+        attribute(
+            "restart",
+            COUNT,
+            "A higher number restarts the instances one by one. ccs --restartdatabase sets it.",
+        ),
         text("backup_repository", "PostgreSQL: where backups and the log are kept: a folder, ssh://… or s3://….")
             .example("/mnt/backup"),
         text("backup_schedule", "When a backup is made, in the time zone of the primary.").default("daily 02:00"),
         text("backup_keep", "How far back a restore must be possible, in days or weeks.").default("14d"),
-        text("backup_test", "With weekly, a standby tests a restore. With off, untested backups are accepted."),
+        text("backup_test", "With weekly, a replica tests a restore. With off, untested backups are accepted."),
         text("backup_cipher_secret", "The passphrase of an encrypted repository."),
         text("backup_endpoint", "The HTTPS server of S3.").example("s3.eu-central-1.amazonaws.com"),
         text("backup_region", "The region of S3.").default("us-east-1"),
@@ -379,7 +387,7 @@ pub const DATABASE: Element = element(
 /// `<setting>` below a database.
 pub const DATABASE_SETTING: Element = element(
     databases::SETTING,
-    "A setting of the database server, for all copies. If it needs a restart, the copies restart one by one.",
+    "A setting of the database server, for all instances. If it needs a restart, the instances restart one by one.",
     &[text("name", "As in the manual of the server.").required(), text("value", "Without quotes.").example("64MB")],
 )
 .repeats();
@@ -387,7 +395,7 @@ pub const DATABASE_SETTING: Element = element(
 /// `<access>` below a database.
 pub const DATABASE_ACCESS: Element = element(
     database_access::ELEMENT,
-    "An access rule of PostgreSQL, for all copies. The first rule that matches a connection applies.",
+    "An access rule of PostgreSQL, for all instances. The first rule that matches a connection applies.",
     &[text("rule", "A line of pg_hba.conf.").required().example("hostssl shop ann 192.0.2.0/24 scram-sha-256")],
 )
 .repeats();
@@ -407,7 +415,10 @@ pub const CLIENT_CHECK: Element = element(
         text("text", "The first 256 KiB of the page must contain this text."),
         attribute("verify", Values::OnOff("1", "0"), "1: the certificate must be trusted and match the host name.")
             .default("0"),
-        text("user", "Log in as this user. Without a login, a request for the password counts as an answer."),
+        text(
+            "user",
+            "Log in as this user. Without a login, the client check passes if the server asks for a password.",
+        ),
         text("password", "The password of the user."),
         text("database", "The database to open."),
         text("query", "This name must exist. Without it, any DNS answer passes.").example("www.example.com"),
@@ -786,8 +797,12 @@ pub const ELEMENTS: &[Element] = &[
             )
             .default("move"),
             attribute("interval", Values::Duration, "Time between two checks of a target.").default("2"),
-            attribute("lost_after", Values::Duration, "A target that does not respond for this time is lost.")
-                .default("10"),
+            attribute(
+                "lost_after",
+                Values::Duration,
+                "A target that does not respond for this time is considered lost.",
+            )
+            .default("10"),
             attribute(
                 "hold",
                 Values::Duration,

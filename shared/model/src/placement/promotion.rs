@@ -61,7 +61,7 @@ impl PromotionObstacle<'_> {
                 instance,
                 name
             ),
-            Self::NotRunning => sentence!("{name} has no running copy to promote", name),
+            Self::NotRunning => sentence!("{name} has no running instance to promote", name),
             Self::NoScore(instance) => {
                 sentence!("the agent of {instance} has given {name} no promotion score", instance, name)
             }

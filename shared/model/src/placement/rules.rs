@@ -130,7 +130,7 @@ impl Veto<'_> {
             }
             Self::Exclusive => sentence!("the service is exclusive, and {name} runs another service", name),
             Self::ExclusiveThere => sentence!("{name} runs an exclusive service", name),
-            Self::NoData => sentence!("{name} has no up-to-date copy of the database", name),
+            Self::NoData => sentence!("{name} has no up-to-date instance of the database", name),
             Self::Rule(breach) => breach.sentence(name),
             Self::Unpromotable(hindrance) => hindrance.sentence(name),
             Self::Lacks(prerequisite) => prerequisite.sentence(name),

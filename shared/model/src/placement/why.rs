@@ -462,8 +462,8 @@ impl Test {
                 why = why.sentence()
             ),
             Self::Database { why } => why.sentence(),
-            Self::DatabaseCopy { is_current: true } => sentence!("has an up-to-date copy of the database"),
-            Self::DatabaseCopy { is_current: false } => sentence!("has no up-to-date copy of the database"),
+            Self::DatabaseCopy { is_current: true } => sentence!("has an up-to-date instance of the database"),
+            Self::DatabaseCopy { is_current: false } => sentence!("has no up-to-date instance of the database"),
             Self::Load { services: 1 } => sentence!("runs 1 other service"),
             Self::Load { services } => sentence!("runs {services} other services", services),
             Self::Targets { known: false, .. } => sentence!("has not checked all connectivity targets yet"),

@@ -126,7 +126,9 @@ impl Reaction {
         match self {
             Self::Recover => sentence!("If the failure lasts, the cluster recovers the service."),
             Self::NeverPassed => {
-                sentence!("The service is not restarted, because the check has not passed since the service started.")
+                sentence!(
+                    "The service is not restarted, because the client check has not passed since the service started."
+                )
             }
             Self::Suspended => sentence!("The service is not restarted while it is frozen, locked or incomplete."),
             Self::LimitReached => {

@@ -79,7 +79,8 @@ pub fn only_copy_refusal(node: &NodeName, service: &ServiceName) -> (Sentence, S
     (
         sentence!("{node} may have the only copy of the database {name}", node, name),
         sentence!(
-            "keep {node} until another copy is up to date. If its data is lost, enable {name}, and first accept the loss as clustat --problems shows",
+            "keep {node} until another instance is up to date. If its data is lost, enable {name}, and first accept \
+             the loss as clustat --problems shows",
             node,
             name
         ),
@@ -340,20 +341,20 @@ impl DatabaseReason {
             Self::FirstStart { .. } => sentence!("the first start of the database needs {nodes}", nodes),
             Self::NewerRecord { .. } => sentence!("the database may have continued on {nodes}", nodes),
             Self::MissingCopies { has_no_data: true, .. } => {
-                sentence!("the database has had data, but no online node has that data")
+                sentence!("the database had data before, but no online node has that data")
             }
             Self::MissingCopies { .. } => sentence!("the last commits may be only on {nodes}", nodes),
             Self::Reports { .. } => sentence!("the database is still starting on {nodes}", nodes),
             Self::OldPrimary { node } => sentence!("the previous primary on {node} has not stopped yet", node),
-            Self::Saving { .. } => sentence!("the roles of the copies are not saved yet on {nodes}", nodes),
-            Self::TooFewMembers => sentence!("rgmanager runs on too few nodes to change the roles of the copies"),
-            Self::NoCurrentCopy { commits_wait: true } => sentence!("commits wait for a standby, and none is left"),
-            Self::NoCurrentCopy { .. } => sentence!("no suitable node has an up-to-date copy of the database"),
+            Self::Saving { .. } => sentence!("the roles of the instances are not saved yet on {nodes}", nodes),
+            Self::TooFewMembers => sentence!("rgmanager runs on too few nodes to change the roles of the instances"),
+            Self::NoCurrentCopy { commits_wait: true } => sentence!("commits wait for a replica, and none is left"),
+            Self::NoCurrentCopy { .. } => sentence!("no suitable node has an up-to-date instance of the database"),
             Self::PrimaryStopped => sentence!("the primary of its database is not running"),
             Self::Settings => sentence!("changed database settings need a restart"),
-            Self::CopiesChanged { unwritable: None } => sentence!("the state of a database copy changed"),
+            Self::CopiesChanged { unwritable: None } => sentence!("the state of a database instance changed"),
             Self::CopiesChanged { unwritable: Some(node) } => sentence!("the primary on {node} cannot write", node),
-            Self::StandbyReady { node } => sentence!("the standby on {node} can answer queries", node),
+            Self::StandbyReady { node } => sentence!("the replica on {node} can answer queries", node),
         }
     }
 }

@@ -264,13 +264,13 @@ impl ClusterStatus {
         }
         // A failover goes to the best standby whatever its checks say, and continues only if the start fails there.
         for NodeTrial { node, .. } in evidence.standbys.iter().take_while(|it| it.node != trial.node) {
-            all.push(sentence!("it starts on {node}, whose checks have not passed", node));
+            all.push(sentence!("it starts on {node}, whose readiness checks have not passed", node));
         }
         if let Some(CheckResult { node, .. }) = evidence.owner.iter().flat_map(NodeTrial::problems).next() {
             all.push(sentence!("the fault on {node} moves with it", node));
         }
         if self.checks_of_successor(service).iter().any(|check| check.state == CheckState::Differs) {
-            all.push(sentence!("a difference on {node} matters", node = trial.node));
+            all.push(sentence!("a configuration difference on {node} causes a failure", node = trial.node));
         }
         all
     }

@@ -427,7 +427,7 @@ impl Reason {
             Self::GivesWay { service } => sentence!("it is kept apart from {service}", service),
             Self::Together { service } => sentence!("it is kept together with {service}", service),
             Self::Demoted { node } => sentence!("its agent no longer allows the primary on {node}", node),
-            Self::Unsuitable { node } => sentence!("{node} lacks an attribute that it requires", node),
+            Self::Unsuitable { node } => sentence!("{node} does not have an attribute that the service requires", node),
             // The rule chose the node, not an operator.
             Self::Placed { because, placement: Placement::Requested, .. } if because.is_move_by_rule() => {
                 because.sentence()

@@ -212,7 +212,8 @@ impl MoreTargets {
         let Self { node, reaches, other, other_reaches, targets, weighted } = self;
         if *weighted {
             return sentence!(
-                "the checks that pass on {node} weigh {reaches}, those on {other} only {other_reaches}",
+                "the connectivity checks that pass have a total weight of {reaches} on {node}, but only \
+                 {other_reaches} on {other}",
                 node,
                 reaches,
                 other,

@@ -468,18 +468,18 @@ fn faults_of_fencing_are_found() {
                 → rename or remove one of them
             4:115 warning fence-address-missing /cluster/clusternodes/clusternode[@name='n1']/fence/method[@name='m'][2]/device[@name='ipmi']
                 fence_ipmilan cannot fence n1: fence device ipmi has no address
-                → add ipaddr="…" with the address of the management board or power switch
+                → add ipaddr="…" with the address of the BMC or power switch
 
             <fencedevices> ⇒ <fencedevices><fencedevice name='ipmi' agent='fence_apc'/>
             4:59 warning fence-address-missing /cluster/clusternodes/clusternode[@name='n1']/fence/method[@name='m']/device[@name='ipmi']
                 fence_apc cannot fence n1: fence device ipmi has no address
-                → add ipaddr="…" with the address of the management board or power switch
+                → add ipaddr="…" with the address of the BMC or power switch
             5:59 warning fence-address-missing /cluster/clusternodes/clusternode[@name='n2']/fence/method[@name='m']/device[@name='ipmi']
                 fence_apc cannot fence n2: fence device ipmi has no address
-                → add ipaddr="…" with the address of the management board or power switch
+                → add ipaddr="…" with the address of the BMC or power switch
             6:59 warning fence-address-missing /cluster/clusternodes/clusternode[@name='n3']/fence/method[@name='m']/device[@name='ipmi']
                 fence_apc cannot fence n3: fence device ipmi has no address
-                → add ipaddr="…" with the address of the management board or power switch
+                → add ipaddr="…" with the address of the BMC or power switch
             8:72 error name-duplicate /cluster/fencedevices/fencedevice[@name='ipmi'][2]/@name
                 fence device ipmi is already defined in line 8
                 → rename or remove one of them

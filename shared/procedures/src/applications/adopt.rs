@@ -42,7 +42,7 @@ const PENDING_WAIT: Duration = Duration::from_secs(15);
 
 steps! {
     Key = "service-passwords": "Store the passwords",
-    Create = "folder-create": "Create the copy",
+    Create = "folder-create": "Create the replica",
     Pin = "images-pin": "Record the images",
     Fetch = "images-copy": "Copy the images",
     /// Stops the containers, copies, and saves. A repetition copies again, because they may have run meanwhile.
@@ -124,13 +124,18 @@ fn changes_of_project(
         listed(project.kept().iter().map(|volume| &volume.name))
             .map(|volumes| sentence!("Move these volumes into {path}: {volumes}", path, volumes)),
         store::backup_text(application),
-        listed(&needed)
-            .map(|names| sentence!("Start, and move the service if they keep failing (needed=): {names}", names)),
-        listed(started.difference(&needed))
-            .map(|names| sentence!("Start, and restart only as the Compose file says: {names}", names)),
-        listed(&application.jobs)
-            .map(|names| sentence!("Run only after an update, because they have ended: {names}", names)),
-        listed(&application.skip).map(|names| sentence!("Do not start, because they do not run now: {names}", names)),
+        listed(&needed).map(|names| {
+            sentence!("Start these containers, and move the service if they keep failing (needed=): {names}", names)
+        }),
+        listed(started.difference(&needed)).map(|names| {
+            sentence!("Start these containers, and restart them only as the Compose file specifies: {names}", names)
+        }),
+        listed(&application.jobs).map(|names| {
+            sentence!("These containers have exited, so they will run only after an update: {names}", names)
+        }),
+        listed(&application.skip).map(|names| {
+            sentence!("These containers will not be started, because they are not running now: {names}", names)
+        }),
     ];
     all.into_iter().flatten().collect()
 }
@@ -354,7 +359,7 @@ async fn require_no_version_pending(cluster: &dyn Cluster) -> Result<()> {
         |it: &NodeStatus| it.fencing.is_none() && it.alarms.iter().all(|it| it.kind != AlarmKind::ChangeWaits);
     match cluster.view().await.live() {
         Some(status) if status.quorum.quorate && status.nodes.iter().all(is_calm) => Ok(()),
-        _ => Err(Failure::refused(sentence!("it is unknown whether the cluster has got the service"))),
+        _ => Err(Failure::refused(sentence!("it is unknown whether the cluster has saved the service"))),
     }
 }
 

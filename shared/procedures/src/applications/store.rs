@@ -22,13 +22,14 @@ pub(super) async fn is_supported(cluster: &dyn Cluster) -> bool {
 
 pub(super) fn unsupported() -> Failure {
     Failure::refused(sentence!(
-        "a member runs an older release, which supports no store; upgrade all nodes, and reload rgmanager on each"
+        "a member runs an older release, which does not support a separate volume store; upgrade all nodes, and reload \
+         rgmanager on each"
     ))
 }
 
 pub(super) fn question(directory: &str) -> Sentence {
     sentence!(
-        "The nodes share no folder beside {directory}. Enter one that all of them mount, as store=PATH",
+        "The nodes have no shared folder next to {directory}. Enter one that all of them mount, as store=PATH",
         directory
     )
 }

@@ -110,7 +110,7 @@ impl UpdateApplication {
         };
         let restart = (source != ImageSource::Same)
             .then(|| sentence!("Restart the containers of {name}", name = application.project));
-        let changes = [first, Some(sentence!("Copy the images to the nodes that lack them")), restart];
+        let changes = [first, Some(sentence!("Copy the images to the nodes that do not have them")), restart];
         let review = Review { changes: changes.into_iter().flatten().map(Text::from).collect(), ..Review::default() };
         Ok((review, Self { service: service.clone(), source, application, owner, nodes }))
     }

@@ -52,7 +52,7 @@ pub fn lost_copies(conf: &Conf, node: &NodeName) -> Vec<Text> {
         if service.database.is_some() {
             let name = service.name.bare();
             lost.push(sentence!(
-                "The database {name} loses its copy on {node}. The files stay on that node.",
+                "The database {name} loses its instance on {node}. The files stay on that node.",
                 name,
                 node
             ));
@@ -60,7 +60,7 @@ pub fn lost_copies(conf: &Conf, node: &NodeName) -> Vec<Text> {
         for prerequisite in &service.prerequisites {
             if let Prerequisite::Folder { name, .. } = prerequisite {
                 lost.push(sentence!(
-                    "The folder {name} loses its copy on {node}. The files stay on that node.",
+                    "The folder {name} loses its replica on {node}. The files stay on that node.",
                     name,
                     node
                 ));

@@ -406,7 +406,7 @@ fn examine(view: &View, name: &NodeName, wish: WaitCondition<'_>) -> std::result
     }
     if let Some((service, node)) = status.services.iter().find_map(|it| Some((it, outdated_copy(status, it)?))) {
         return Err(sentence!(
-            "the copy of {service} on {node} is not up to date",
+            "the instance of {service} on {node} is not up to date",
             service = service.name.bare(),
             node
         )

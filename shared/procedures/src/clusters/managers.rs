@@ -109,7 +109,10 @@ fn readable_secrets(text: &str) -> Vec<Sentence> {
         (!names.is_empty(), sentence!("these passwords of the configuration: {names}", names)),
         (
             !with_files.is_empty(),
-            sentence!("the keys and passwords in the files that follow these services: {names}", names = with_files),
+            sentence!(
+                "the keys and passwords in the synchronized files of these services: {names}",
+                names = with_files
+            ),
         ),
         (text.contains("fence_xvm"), sentence!("the key of fence_xvm")),
         (text.contains("<qdevice"), sentence!("the certificate for the witness")),
@@ -159,7 +162,7 @@ mod tests {
         assert_eq!(secrets("<service name='db'/>"), [""; 0]);
         assert_eq!(
             secrets("<service name='db'/><service name='web' files='/etc/nginx'/>"),
-            ["the keys and passwords in the files that follow these services: web"]
+            ["the keys and passwords in the synchronized files of these services: web"]
         );
     }
 }

@@ -45,7 +45,8 @@ pub fn effect(conf: &Conf) -> Sentence {
     let failover = slowest_failover_ms(conf).div_ceil(1000);
     match conf.totem.work {
         Some(work) => sentence!(
-            "The cluster rides out interruptions of {seconds} s. Meanwhile, a failover can take {failover} s.",
+            "The cluster tolerates network interruptions of up to {seconds} s. Meanwhile, a failover can take \
+             {failover} s.",
             seconds = work.interruption_s,
             failover
         ),
@@ -99,9 +100,12 @@ impl NetworkWork {
             .iter()
             .filter(|it| work.is_some() && !it.frozen && (it.owner.is_some() || !it.running_on().is_empty()));
         refuse(checked.filter_map(|service| {
-            let resource = start_order(conf.service(&service.name)?).into_iter().find(|it| NEEDING_NETWORK.contains(&it.kind.as_str()))?;
+            let resource = start_order(conf.service(&service.name)?)
+                .into_iter()
+                .find(|it| NEEDING_NETWORK.contains(&it.kind.as_str()))?;
             Some(sentence!(
-                "the check of {resource} may fail without the network; freeze its service first: clusvcadm -Z {service}",
+                "the status check of {resource} may fail without the network; freeze its service first: clusvcadm -Z \
+                 {service}",
                 resource = resource.name,
                 service = service.name.bare()
             ))

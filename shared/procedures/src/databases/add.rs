@@ -31,7 +31,7 @@ steps! {
     Passwords = "service-passwords": "Store the passwords",
     SetAside = "server-data": "Prepare the data",
     Save = "service-save": "Save the service",
-    Copy = "database-copy": "Make the copy",
+    Copy = "database-copy": "Make the replica",
     Start = "service-start": "Start and test the service",
 }
 

@@ -23,7 +23,7 @@ steps! {
     Passwords = "service-passwords": "Store the passwords",
     SetAside = "server-data": "Prepare the data",
     Save = "service-save": "Save the service",
-    Copy = "database-copy": "Make the copy",
+    Copy = "database-copy": "Make the replica",
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,7 +81,7 @@ impl AddCopy {
         if edits.is_empty() {
             let node = &self.node;
             let name = self.service.bare();
-            return Err(Failure::refused(sentence!("{node} already has a copy of {name}", node, name)));
+            return Err(Failure::refused(sentence!("{node} already has an instance of {name}", node, name)));
         }
         check_edits(&text, &edits).map(drop)
     }
@@ -93,7 +93,7 @@ impl Procedure for AddCopy {
     fn title(&self, cluster: Option<&str>) -> Sentence {
         let name = self.service.bare();
         let node = &self.node;
-        sentence!("Adding a copy of {name} on {node} in {cluster}", name, node, cluster = called(cluster))
+        sentence!("Adding a replica of {name} on {node} in {cluster}", name, node, cluster = called(cluster))
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {
@@ -131,7 +131,8 @@ impl Procedure for AddCopy {
             }
             Step::SetAside => Ok(ctx.call(calls::SET_COPY_ASIDE, &self.query).await?.text),
             Step::Save => {
-                let message = sentence!("copy of {name} added on {node}", name = self.service.bare(), node = self.node);
+                let message =
+                    sentence!("replica of {name} added on {node}", name = self.service.bare(), node = self.node);
                 ctx.change_conf(message, &|text| self.edits(text)).await.map(saved)
             }
             Step::Copy => follow(ctx, &self.service).await,

@@ -234,7 +234,7 @@ impl BackUp {
                     patience = cluster.deadline(BEGIN_WAIT);
                     sentence!("{percent} % copied", percent = backup.percent.unwrap_or(0))
                 }
-                None => sentence!("waiting for a primary that archives its log"),
+                None => sentence!("waiting for a primary that archives its WAL"),
             });
             if text != shown {
                 ctx.say(&text).await?;

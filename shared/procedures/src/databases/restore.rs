@@ -47,10 +47,10 @@ steps! {
     Passwords = "service-passwords": "Store the passwords",
     Flush = "restore-flush": "Archive the latest commits",
     Test = "restore-test": "Test the restore",
-    Restore = "restore-data": "Restore beside the present data",
+    Restore = "restore-data": "Restore next to the current data",
     Replace = "restore-replace": "Stop the database and replace its data",
     Promote = "restore-promote": "Start the restored primary",
-    Copy = "database-copy": "Make the copy",
+    Copy = "database-copy": "Make the replica",
     Start = "service-start": "Start and test the service",
 }
 
@@ -121,7 +121,8 @@ impl Restore {
         let is_preferred = |node: &NodeName| if is_test { Some(node) != primary } else { Some(node) == primary };
         nodes.sort_by_key(|node| (Some(node) != chosen.as_ref(), !is_preferred(node)));
         nodes.truncate(if is_test { 1 } else { nodes.len() });
-        let none = || Failure::refused(sentence!("no node with a copy of {name} is in service", name = service.bare()));
+        let none =
+            || Failure::refused(sentence!("no node with an instance of {name} is in service", name = service.bare()));
         let (node, others) = nodes.split_first().ok_or_else(none)?;
         let query = RepositoryQuery { only_reads: is_test || is_clone, ..setup.query(entries.backup.secrets()) };
         let reports = inspect(cluster, &nodes, &query).await;

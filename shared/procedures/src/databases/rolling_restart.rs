@@ -56,7 +56,7 @@ impl RollingRestart {
         if let Some(copy) = copies.iter().find(|copy| !matches!(copy.role, CopyRole::Primary | CopyRole::Streaming)) {
             let node = &copy.node;
             let role = state_text::role(copy.role);
-            return Err(Failure::refused(sentence!("the copy on {node} is not up to date ({role})", node, role)));
+            return Err(Failure::refused(sentence!("the instance on {node} is not up to date ({role})", node, role)));
         }
         copies.sort_by_key(|copy| copy.role == CopyRole::Primary);
         // An earlier version of cluster.conf may have been restored.
@@ -91,7 +91,7 @@ impl RollingRestart {
                     return Ok(text);
                 }
                 Progress::Done(_) if turn.has_passed(ctx.cluster) => {
-                    return Err(Failure::refused("the restart still waits until all other copies are up to date"));
+                    return Err(Failure::refused("the restart still waits until all other instances are up to date"));
                 }
                 Progress::Failed(text) => return Err(Failure::refused(text)),
                 Progress::Changed(text) => ctx.say(text).await?,

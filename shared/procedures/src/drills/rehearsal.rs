@@ -43,7 +43,7 @@ async fn visit(start: Start<'_>) -> Result<Text> {
     let has_failed =
         |own: &ServiceStatus| !own.is_served() || own.restarts > restarts || own.owner.as_ref() != Some(node);
     let Some(own) = start.until(Duration::from_millis(CALM_MS), &has_failed).await? else { return Ok(answer) };
-    let failed = sentence!("{name} did not keep serving on {node}", name = own.name.bare(), node);
+    let failed = sentence!("{name} stopped serving clients on {node}", name = own.name.bare(), node);
     let cause = own.failure.as_ref().map(|failure| Text::from(failure.sentence()));
     let cause = cause.or_else(|| own.checks.iter().find_map(|check| check.cause.clone()));
     Err(Failure::refused(Text::clauses([failed.into()].into_iter().chain(cause))))

@@ -20,7 +20,7 @@ use crate::runner::procedure::{Preconditions, Procedure, Stage, called};
 
 steps! {
     Key = "service-passwords": "Store the passwords",
-    Create = "folder-create": "Create the copy",
+    Create = "folder-create": "Create the replica",
     /// Copies, stops the service, copies the rest, and saves. A repetition does all that again.
     Move = "folder-move": "Move the files",
     Start = "service-start": "Start and test the service",
@@ -56,7 +56,8 @@ async fn require_none_left(cluster: &dyn Cluster, node: &NodeName, query: &Folde
         return Ok(());
     }
     let text = sentence!(
-        "{name} last ran on {node}, which gets no copy, so its files there would stay behind. Include {node}, or copy the files to one of the two nodes and choose it as the source",
+        "{name} last ran on {node}, which gets no replica, so its files there would stay behind. Include {node}, or \
+         copy the files to one of the two nodes and choose it as the source",
         name,
         node
     );
@@ -72,7 +73,10 @@ impl AddFolder {
         let service = &wanted.service;
         let name = wanted.service.bare();
         let own = conf.service(service).ok_or_else(|| {
-            Failure::field("service", sentence!("there is no service {name}; add it first, or name another one", name))
+            Failure::field(
+                "service",
+                sentence!("there is no service {name}; add it first, or choose another one", name),
+            )
         })?;
         if own.copies || own.database.is_some() || service.as_str().starts_with("vm:") {
             let text = sentence!(
@@ -103,7 +107,7 @@ impl AddFolder {
         let changes = match nodes.first().filter(|_| kept.is_none()) {
             Some(source) => vec![
                 state_text::copy_in(&mountpoint, source),
-                sentence!("Stop {service} for the last changes of the copy", service = name),
+                sentence!("Stop {service} to copy the last changes", service = name),
             ],
             None => vec![sentence!("Restart {service} on the folder", service = name)],
         };
@@ -144,7 +148,7 @@ impl AddFolder {
             return Ok(());
         }
         Err(Failure::refused(sentence!(
-            "{name} may have written to {mountpoint} on {node} since the review; cancel this task, and start it again",
+            "{name} may have written to {mountpoint} on {node} since the preview; cancel this task, and start it again",
             name = self.service.bare(),
             mountpoint,
             node

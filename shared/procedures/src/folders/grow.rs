@@ -16,7 +16,7 @@ use crate::runner::procedure::{Preconditions, Procedure, Stage, called};
 use crate::storage::refuse_errors;
 
 steps! {
-    Enlarge = "folder-enlarge": "Enlarge the copy",
+    Enlarge = "folder-enlarge": "Enlarge the replica",
     Resize = "folder-resize": "Enlarge the file system",
 }
 

@@ -115,5 +115,5 @@ pub(crate) fn refuse(problems: impl IntoIterator<Item = impl Into<Text>>) -> Res
 
 /// For a review that is repeated when the turn of its task has come.
 pub(crate) fn outdated() -> Failure {
-    Failure::refused("the nodes have changed since the review; cancel this task, and start it again")
+    Failure::refused("the nodes have changed since the preview; cancel this task, and start it again")
 }

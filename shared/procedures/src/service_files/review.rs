@@ -78,7 +78,8 @@ impl FileChoice {
             except.retain(|path| !path.contains('/') || paths.iter().any(|root| is_within(path, root)));
         }
         let files = FileSet { paths, except };
-        let none = files.is_empty().then(|| sentence!("{node} proposes no paths for this service; enter them", node));
+        let none =
+            files.is_empty().then(|| sentence!("{node} cannot suggest paths for this service; enter them", node));
         files.objection(conf, &service.name).or(none).map_or(Ok(files), |text| Err(Failure::field("paths", text)))
     }
 
@@ -94,7 +95,7 @@ impl FileChoice {
             return Ok(None);
         }
         if self.stops_copying() {
-            let text = sentence!("a version cannot be brought back when you stop copying; bring it back first");
+            let text = sentence!("cannot restore a version and stop synchronizing in one step; restore it first");
             return Err(Failure::field("version", text));
         }
         let mut found = versions(cluster, conf, service).await.versions;
@@ -135,7 +136,7 @@ impl SyncFiles {
         let absent = || Failure::refused(sentence!("the cluster is not running, or has no service {name}", name));
         let (own, status) = conf.service(service).zip(view.live()).ok_or_else(absent)?;
         if !status.supports(Feature::ServiceFiles) {
-            return Err(Failure::refused(sentence!("files can follow a service only when all nodes are upgraded")));
+            return Err(Failure::refused(sentence!("files can be synchronized only when all nodes are upgraded")));
         }
         let owner = status.service(service).and_then(|shown| shown.owner.as_ref().or(shown.last_owner.as_ref()));
         let (mut nodes, off): (Vec<_>, Vec<_>) =
@@ -164,28 +165,31 @@ impl SyncFiles {
             review: cluster.unique(),
         };
         if let Some(path) = plan.also.iter().find(|path| !plan.files.covers(path)) {
-            return Err(Failure::field("also", sentence!("{path} is in none of the paths", path)));
+            return Err(Failure::field("also", sentence!("{path} is outside the synchronized paths", path)));
         }
         let mut review = Review::default();
         if plan.files.is_empty() {
             review
                 .changes
-                .push(sentence!("Stop copying the files of {name}. Each node keeps what it has", name).into());
+                .push(sentence!("Stop synchronizing the files of {name}. Each node keeps what it has", name).into());
             return Ok((review, Some(plan)));
         }
         let paths = plan.files.paths.iter().cloned().collect::<Vec<_>>().join(", ");
-        review
-            .changes
-            .push(sentence!("Copy every change on the owner of {name} to its standbys: {paths}", name, paths).into());
+        review.changes.push(
+            sentence!("Copy every change on the owner of {name} to its failover nodes: {paths}", name, paths).into(),
+        );
         let dropped: Vec<String> = own.files.paths.iter().filter(|path| !plan.files.covers(path)).cloned().collect();
         if !dropped.is_empty() {
-            review.changes.push(sentence!("Stop copying {files}", files = file_list(&dropped)).into());
+            review.changes.push(sentence!("Stop synchronizing {files}", files = file_list(&dropped)).into());
         }
         plan.add_differences(cluster, &mut review, !chosen.is_empty()).await?;
         review.findings.extend(off.iter().map(|node| {
             warning(
                 sentence!("{node} is not a member", node),
-                sentence!("It gets the files when it joins, and keeps its own as a version. If it has edits that the others lack, you choose again."),
+                sentence!(
+                    "It gets the files when it joins, and keeps its own as a version. If it has edits that the \
+                    others do not have, you are asked to choose again."
+                ),
             )
         }));
         let plan = (!review.has_errors()).then_some(plan);
@@ -227,7 +231,7 @@ impl SyncFiles {
                 self.compare(cluster, node, None).await?;
             }
             review.changes.push(
-                sentence!("Bring back version {id} on all nodes, and keep their present files as a version", id).into(),
+                sentence!("Restore version {id} on all nodes, and keep their current files as a version", id).into(),
             );
             let files = file_list(&replaced);
             let text = sentence!("Undo the later changes to {files}", files);
@@ -260,24 +264,26 @@ impl SyncFiles {
                     owner = from,
                     files
                 );
-                review.findings.insert(0, error(text, sentence!("Choose the node whose files count.")));
+                review.findings.insert(0, error(text, sentence!("Choose the node whose files you want to use.")));
             }
             if !of_node.is_empty() {
                 let text = sentence!(
-                    "These files name a node or are marked, and are not copied to {node}: {files}",
+                    "These files contain a node name or are marked node-specific, and are not copied to {node}: \
+                     {files}",
                     node,
                     files = file_list(&of_node)
                 );
                 review.findings.push(warning(
                     text,
-                    sentence!("Change them on each node, or make the lines with the names equal."),
+                    sentence!("Change them on each node, or make the lines with node names identical on all nodes."),
                 ));
             }
             if !replaced.is_empty() {
                 let files = file_list(&replaced);
                 review.changes.push(
                     sentence!(
-                        "Make these files on {node} as on {from}, and keep the former ones as a version: {files}",
+                        "Replace these files on {node} with those of {from}, and keep the previous ones as a version: \
+                         {files}",
                         node,
                         from,
                         files

@@ -31,7 +31,7 @@ fn has_further_checks(wanted: &ServiceFromTemplate) -> bool {
 /// For the review.
 pub fn announcement(wanted: &ServiceFromTemplate) -> Option<Sentence> {
     (has_further_checks(wanted) && wanted.ip().is_some())
-        .then(|| sentence!("After the start, each other port that answers gets a client check that only reports."))
+        .then(|| sentence!("After the start, every other open port gets a report-only client check."))
 }
 
 pub(super) fn fault(wanted: &ServiceFromTemplate) -> Option<FieldError> {
@@ -127,7 +127,7 @@ pub(super) async fn add_for_ports(
     let list = |answers: &[&PortAnswer]| answers.iter().map(|it| name_of(it)).collect::<Vec<_>>().join(", ");
     let mut said = Vec::new();
     if !added.is_empty() {
-        let message = sentence!("added client checks that only report: {names}", names = list(added));
+        let message = sentence!("added report-only client checks: {names}", names = list(added));
         ctx.change_conf(message.clone(), &|text| Ok(Vec::from_iter(edit(text, wanted, name, added)))).await?;
         said.push(message);
     }

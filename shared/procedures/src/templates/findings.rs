@@ -122,7 +122,7 @@ fn missing_program(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: 
 fn other_units(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
     let is_old = |facts: &ServerFacts| wanted.units.is_some() && facts.program.is_some() && facts.profile.is_none();
     if let Some(nodes) = those(hosts, is_old) {
-        let text = sentence!("ricci on {nodes} is too old for further units", nodes);
+        let text = sentence!("ricci on {nodes} is too old for additional units", nodes);
         return vec![error(text, sentence!("Upgrade it, or add the units to the service afterwards."))];
     }
     let missing = wanted.further_units().into_iter().filter_map(|program| {

@@ -83,7 +83,7 @@ fn check_entries(wanted: &ServiceFromTemplate, service: &ServiceSpec) -> Result<
         );
     }
     if wanted.units.is_some() && matches!(wanted.template, ServiceTemplate::Nfs | ServiceTemplate::Vm) {
-        fields.push(FieldError::new("units", sentence!("this template has no further units")));
+        fields.push(FieldError::new("units", sentence!("this template has no additional units")));
     } else if wanted.further_units().len() > UNITS_MAX {
         fields.push(FieldError::new("units", sentence!("enter at most {count} units", count = UNITS_MAX)));
     }

@@ -21,7 +21,7 @@ use crate::runner::procedure::Stage;
 steps! {
     Passwords = "service-passwords": "Store the passwords",
     FolderKey = "folder-key": "Store the key of the folder",
-    Folder = "folder-create": "Create the copy",
+    Folder = "folder-create": "Create the replica",
     FirstPass = "folder-first-pass": "Copy the files",
     /// Stops the server, and disables it at boot.
     Stop = "server-stop": "Stop the server",

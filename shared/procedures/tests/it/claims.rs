@@ -130,7 +130,7 @@ fn task_in_line_is_reviewed_again() {
     let (first, second) =
         (Job::new(&fake, "a", DeleteNode { node: "n3".into(), out_of_reach: false }), Job::new(&fake, "b", rehearsal));
     let (_, end) = fake.block_on(join(first.run(), second.run())).expect("no kill");
-    assert!(failure(Some(end)).contains("the nodes have changed since the review"));
+    assert!(failure(Some(end)).contains("the nodes have changed since the preview"));
 }
 
 #[test]

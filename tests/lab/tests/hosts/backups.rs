@@ -246,7 +246,7 @@ fn backups_on_a_host_over_ssh_report_their_failure_and_are_restored_on_fresh_nod
     db.local(primary, "select pg_switch_wal();")?;
     refused(&db, 1, "--runbackup db", "Connection refused")?;
     wait_problem(&db, 1, "The last backup of db failed", true)?;
-    wait_problem(&db, 1, "The log of db is not being archived", true)?;
+    wait_problem(&db, 1, "The WAL of db is not being archived", true)?;
     lab.sh_ok(Endpoint::Luci, "systemctl start ssh")?;
     client(&db, "insert into numbers values (2);")?;
     db.local(primary, "select pg_switch_wal();")?;

@@ -46,5 +46,5 @@ fn writes_under_other_locales_stay_a_problem_until_the_reindex() -> Result<()> {
     let before = file()?;
     run_long(&db, new, "ricci reindex db", true)?;
     ensure!(file()? != before, "the index was not rebuilt");
-    wait_problem(&db, new, "lacks what", false)
+    wait_problem(&db, new, "is missing something that", false)
 }

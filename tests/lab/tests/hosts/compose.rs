@@ -208,7 +208,7 @@ fn images_are_on_both_nodes_and_a_bad_update_is_not_undone_unasked() -> Result<(
         let survival = "clustat --survival";
         // ricci would bring them back.
         shop.sh(2, "systemctl stop ricci; docker image prune --all --force")?;
-        shop.shows(1, "clustat --problems", "node2 lacks an image of shop")?;
+        shop.shows(1, "clustat --problems", "node2 is missing an image of shop")?;
         shop.shows(1, survival, "image")?;
         let web = shop.sh(1, "docker ps -q")?;
         ensure!(
@@ -314,7 +314,7 @@ const FILES: &[(&str, &str, &str, &str)] = &[
         "docker-compose.yml",
         "ports: ['10.77.0.80:81:80', '127.0.0.1:82:80']",
         "version: '3.8'",
-        "serves nobody at 10.77.0.80",
+        "cannot reach that port at 10.77.0.80",
     ),
     ("compose.yaml", "ports: ['10.77.0.1:81:80']", "", "only on 10.77.0.1, which does not follow"),
     ("compose.yaml", "volumes: ['/var/mail:/mail']", "", "can write to /var/mail, which is outside"),

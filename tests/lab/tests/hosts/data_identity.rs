@@ -13,7 +13,7 @@ use crate::backups::{DATA, FOLDER, boot_with_folder, ccs, client, refused, wait_
 use crate::redis::REDIS;
 
 const LIMIT: Duration = Duration::from_secs(240);
-const NO_DATA: &str = "the database has had data, but no online node has that data";
+const NO_DATA: &str = "the database had data before, but no online node has that data";
 
 fn wait_sh(db: &DatabaseCluster, host: usize, script: &str) -> Result<String> {
     db.explained(wait_for(script, db.limit, || db.cluster.lab.sh_ok(Endpoint::Host(host), script).ok()))

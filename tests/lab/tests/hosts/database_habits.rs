@@ -204,7 +204,7 @@ fn postgresql_copies_start_despite_a_transaction_with_many_subtransactions() -> 
     db.wait_copies(&[3 - second])?;
     restore(&db, second)?;
     ensure!(
-        db.healthy()? == 3 - second && !db.cluster.log(second).contains("needs a new copy"),
+        db.healthy()? == 3 - second && !db.cluster.log(second).contains("needs a new replica"),
         "{}",
         db.cluster.log(second)
     );
@@ -304,7 +304,10 @@ fn postgresql_standby_that_lacks_a_locale_an_extension_or_a_certificate_is_repor
         ["the locale de_DE.UTF-8 for german", "the library $libdir/citext", "the certificate /srv/db.crt", "pg_wal"]
     {
         let problems = wait_problem(&db, 1, words, true)?;
-        ensure!(problems.contains("node2 lacks what db needs") && !problems.contains("node1 lacks"), "{problems}");
+        ensure!(
+            problems.contains("node2 is missing something that db needs") && !problems.contains("node1 lacks"),
+            "{problems}"
+        );
     }
     db.while_stopped(2, "localedef -i de_DE -f UTF-8 de_DE.UTF-8")?;
     db.switch_over(2)?;
@@ -363,7 +366,7 @@ fn mariadb_standby_that_keeps_diverging_is_not_copied_in_a_loop() -> Result<()> 
         db.local(primary, &format!("insert into numbers values ({round});"))?;
         db.wait(primary, "the standby to fail", |status| (!status.copies[standby - 1].is_guarantor).then_some(()))?;
     }
-    wait_problem(&db, primary, "2 new copies within an hour have not helped", true)?;
+    wait_problem(&db, primary, "2 rebuilds within an hour have not helped", true)?;
     db.sh(primary, &format!("clusvcadm --rebuild db -m node{standby}"))?;
     db.healthy().map(drop)
 }

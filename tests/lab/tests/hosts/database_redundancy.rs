@@ -56,7 +56,7 @@ fn mariadb_standby_is_not_copied_after_statements_that_change_no_data() -> Resul
     db.healthy()?;
     db.verify(writer)?;
     let log = db.cluster.log(1) + &db.cluster.log(2);
-    ensure!(!log.contains("needs a new copy"), "{log}");
+    ensure!(!log.contains("needs a new replica"), "{log}");
 
     db.local(primary, "insert into numbers values (-1); flush privileges;")?;
     db.wait_answer(primary, "select count(*) from numbers where n < 0;", "0")

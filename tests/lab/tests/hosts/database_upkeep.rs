@@ -117,7 +117,7 @@ fn mariadb_restarts_in_turn_and_is_restored_as_documented() -> Result<()> {
     db.sh(primary, restore)?;
     all_have(&db, &saved)?;
     ensure!(ask("select * from seen; call p(); show tables like 'later';")? == "7\n8\n");
-    ensure!(db.healthy()? == primary && !db.cluster.log(3 - primary).contains("needs a new copy"));
+    ensure!(db.healthy()? == primary && !db.cluster.log(3 - primary).contains("needs a new replica"));
     Ok(())
 }
 

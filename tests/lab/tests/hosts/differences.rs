@@ -32,7 +32,7 @@ fn release_on_the_owner_alone_is_a_problem_or_is_listed_as_not_checked() {
         let line = format!("{change} /opt/shop/{file}");
         sh(cluster, 1, &line);
         shows(cluster, 1, TRY, &format!("node2 has other program files for shop than node1: /opt/shop/{file}"));
-        shows(cluster, 1, READY, "a difference on node2 matters");
+        shows(cluster, 1, READY, "a configuration difference on node2 causes a failure");
         sh(cluster, 2, &line);
         wait_no_problems(cluster);
     }
@@ -90,7 +90,7 @@ fn mariadb_option_files_that_differ_are_a_problem_until_the_servers_agree() -> R
     sh(cluster, primary, OWN);
     restart()?;
     shows(cluster, 1, TRY, "differ from the owner's in max_allowed_packet, sql_mode;");
-    shows(cluster, 1, READY, &format!("a difference on node{} matters", 3 - primary));
+    shows(cluster, 1, READY, &format!("a configuration difference on node{} causes a failure", 3 - primary));
     sh(cluster, 3 - primary, OWN);
     shows(cluster, 1, TRY, "run: ccs --restartdatabase db");
     restart()?;
@@ -143,7 +143,7 @@ fn redis_that_refuses_writes_is_not_served() -> Result<()> {
         REDIS,
         &[
             [&set("maxmemory=1"), "the server has reached maxmemory", &set("maxmemory=0")],
-            [&set("min-replicas-to-write=2"), "it has fewer standbys", &set("min-replicas-to-write=0")],
+            [&set("min-replicas-to-write=2"), "it has fewer replicas", &set("min-replicas-to-write=0")],
         ],
     )
 }

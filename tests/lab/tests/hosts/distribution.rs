@@ -174,10 +174,10 @@ fn reindex(db: &DatabaseCluster) -> Result<()> {
 
 /// It gets only the new pgBackRest.
 fn upgrade_backup_host(db: &DatabaseCluster) -> Result<()> {
-    wait_problem(db, 2, "The log of db is not being archived", true)?;
+    wait_problem(db, 2, "The WAL of db is not being archived", true)?;
     let block = debian_block(0, 2).replace(&format!("full-upgrade {}", AGENTS.join(" ")), "install pgbackrest");
     run_at(db, Endpoint::Luci, &Vec::from_iter(block.lines().filter(|line| line.contains("apt"))).join("\n"))?;
-    wait_problem(db, 2, "The log of db is not being archived", false)
+    wait_problem(db, 2, "The WAL of db is not being archived", false)
 }
 
 struct Story {

@@ -90,7 +90,7 @@ fn troubles_of_web(cluster: &Cluster) {
     ] {
         sh(cluster, 2, damage);
         shows(cluster, 1, "clustat --problems --try", words);
-        let told = "clustat --survival | grep -e 'If node1 fails, web' -e 'difference on node2 matters'";
+        let told = "clustat --survival | grep -e 'If node1 fails, web' -e 'difference on node2 causes a failure'";
         sh(cluster, 1, &format!("! clustat --diagnose && {told}"));
         sh(cluster, 2, repair);
         shows(cluster, 1, "clustat --problems --try", "No problems.");

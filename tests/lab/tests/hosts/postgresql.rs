@@ -77,13 +77,14 @@ fn former_primaries_are_rewound_or_copied_and_a_silent_standby_delays_nothing() 
     };
     // The primary crashes with a commit that no standby has.
     let crash = |host: usize| -> Result<usize> {
-        let rewinds = logged(&db, host, "rewinding this copy");
+        let rewinds = logged(&db, host, "rewinding this instance");
         db.sh(host, "pkill -STOP -f '^postgres: .*walsender'")?;
         db.local(host, "set synchronous_commit = local; create table unconfirmed ();")?;
         db.sh(host, "pkill -KILL -x postgres")?;
         writer.wait_commit(SystemTime::now(), db.limit)?;
         let next = db.healthy()?;
-        let repairs = (logged(&db, host, "rewinding this copy") - rewinds, logged(&db, host, "needs a new copy"));
+        let repairs =
+            (logged(&db, host, "rewinding this instance") - rewinds, logged(&db, host, "needs a new replica"));
         ensure!(next != host && repairs == (1, 0), "{}", db.cluster.log(host));
         ensure!(db.local(host, "select to_regclass('unconfirmed') is null;")? == "t", "the rewind kept the table");
         db.sh(host, &format!("ls {DATA}.rewound-wal/0*"))?;
@@ -127,7 +128,7 @@ fn former_primaries_are_rewound_or_copied_and_a_silent_standby_delays_nothing() 
     db.sh(first, POSTGRESQL.kill)?;
     writer.wait_commit(SystemTime::now(), db.limit)?;
     db.cluster.lab.restore(silent)?;
-    ensure!(db.healthy()? == second && logged(&db, first, "needs a new copy") == 0, "{}", db.cluster.log(first));
+    ensure!(db.healthy()? == second && logged(&db, first, "needs a new replica") == 0, "{}", db.cluster.log(first));
     db.switch_over(first)?;
     db.healthy()?;
 
@@ -241,7 +242,7 @@ fn settings_freeze_standby_rebuild_and_a_hanging_server_lose_no_commit() -> Resu
     // The copies restart one by one, so the primary always has a standby.
     change(&mut db, POSTGRESQL.service(&setting("max_connections", "120")))?;
     (1..=3).try_for_each(|host| wait_answer(&db, host, "show max_connections;", "120"))?;
-    ensure!(db.healthy()? == first && logged(&db, first, "has no standby") == 0, "{}", db.cluster.log(first));
+    ensure!(db.healthy()? == first && logged(&db, first, "has no replica") == 0, "{}", db.cluster.log(first));
 
     // A setting with which the server cannot start stops only one standby.
     let term = db.status(first).map(|status| status.term);

@@ -160,7 +160,7 @@ fn restore_after_the_loss_of_all_rosters_keeps_the_data_of_each_node() -> Result
     (1..=2).try_for_each(|host| db.sh(host, "systemctl stop rgmanager").map(drop))?;
     (1..=2).try_for_each(|host| db.sh(host, "rm -r /var/lib/cluster/databases").map(drop))?;
     (1..=2).try_for_each(|host| db.sh(host, "systemctl start --no-block rgmanager").map(drop))?;
-    wait_sh(&db, 1, "clustat --problems | grep 'saved roles of the copies are lost'")?;
+    wait_sh(&db, 1, "clustat --problems | grep 'saved roles of the instances are lost'")?;
     ccs(&db, 1, &format!("--restoredatabase db {first}"))?;
     db.healthy()?;
     (1..=2).try_for_each(|host| db.sh(host, &format!("test -f {DATA}.before-restore/PG_VERSION")).map(drop))?;
@@ -232,12 +232,12 @@ fn damaged_backup_and_missing_wal_fail_the_test_but_not_the_restore() -> Result<
     ensure!(ccs(&db, 1, "--lsbackups db")?.matches("damaged").count() == 1);
     damage(&format!("archive/db/*/*/{}-*", files[1]))?;
     refused(&db, 1, "--testrestore db", &format!("hole: {}", files[1]))?;
-    wait_problem(&db, 1, "The archive of db has a hole", true)?;
+    wait_problem(&db, 1, "The WAL archive of db has a gap", true)?;
     let end = db.wait(1, "the end of the period", |it| Some(it.backup()?.periods.last()?.until))?;
     let review = ccs(&db, 1, &format!("--restoredatabase db time={}000 --dry-run", end.0 / 1000))?;
     let advised = review.split_once("To include it, enter ").and_then(|(_, rest)| rest.split_once(" UTC"));
     let advised = advised.context("no advice on the last commit")?.0;
-    ensure!(ccs(&db, 1, "--restoredatabase db time=latest")?.contains("The commits after the hole are left out"));
+    ensure!(ccs(&db, 1, "--restoredatabase db time=latest")?.contains("The commits after the gap are left out"));
     expect_rows(&db, &[1, 3])?;
     insert(&db, 7)?;
     ccs(&db, 1, &format!("--restoredatabase db time='{advised} UTC'"))?;

@@ -300,7 +300,7 @@ fn late_retry(cluster: &Cluster) {
         said.split_once("--retry").and_then(|(_, rest)| rest.lines().next()).unwrap_or_else(|| panic!("{said}"));
     sh(cluster, 2, &format!("touch /opt/a.conf; {}", site("newer")));
     let said = sh(cluster, 1, &format!("! ccs -h node1 --retry{retry}"));
-    assert!(said.contains("newer than the review"), "{said}");
+    assert!(said.contains("newer than the preview"), "{said}");
     sh(cluster, 1, "ccs -h node1 --syncfiles web from=node2; clusvcadm -r web -m node1");
     serves(cluster, 1, "newer");
 }

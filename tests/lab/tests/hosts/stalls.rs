@@ -48,7 +48,7 @@ fn one_pair_is_cut(deaf: usize, unheard: usize) -> Result<()> {
     // The other node loses its rules when it is fenced.
     drop_packets(&cluster, kept, left_out);
     signal(kept, "CONT");
-    let alarm = format!("corosync on node{kept} cannot complete a membership, and does not reach node{left_out}");
+    let alarm = format!("corosync on node{kept} cannot form a cluster membership, and cannot reach node{left_out}");
     shows(&cluster, kept, "clustat", &alarm);
     shows(&cluster, 3, "clustat", "Inquorate");
     let stuck = cause(&cluster, kept, "membership-stuck");
@@ -92,7 +92,7 @@ fn node_with_an_old_list_of_nodes_withdraws_and_one_command_repairs_it() {
     wait_for("node3 to withdraw", SOON, || {
         let said = cluster.lab.sh(Endpoint::Host(3), "clustat 2>&1").ok()?.stdout;
         assert!(!said.contains("cman_tool expected"), "{said}");
-        said.contains("has left the cluster for a while").then_some(())
+        said.contains("has temporarily left the cluster").then_some(())
     })
     .unwrap_or_else(|error| panic!("{error}\n{}", cluster.log(3)));
     sh(&cluster, 1, "clusvcadm -r web -m node4");

@@ -183,7 +183,7 @@ fn server_that_crashes_after_its_start_fails_its_drill_and_its_next_answer() {
     let cluster = &cluster_with(ClusterOptions::web(2), setup, &[("app", "<systemd name='app' unit='app.service'/>")]);
     let drill = ["sh", "-c", "HOME=/root ccs -h node2 -p westos --rehearse app"];
     let done = cluster.lab.exec_within(2 * SOON, Endpoint::Host(2), &drill).unwrap();
-    assert!(!done.ok() && done.stderr.contains("app did not keep serving on node2"), "{done:?}");
+    assert!(!done.ok() && done.stderr.contains("app stopped serving clients on node2"), "{done:?}");
     assert_lasts(cluster, "failed right after its last start there");
     shows(cluster, 1, "systemctl is-active app && clustat --ready", "No: a check on node2 failed");
     sh(cluster, 2, "systemctl restart rgmanager");

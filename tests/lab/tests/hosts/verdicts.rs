@@ -48,8 +48,11 @@ impl Site {
         site.0.wait_members(1, &[1, 2], SOON).unwrap();
         site.apply("setup");
         for (entries, added) in [
-            ("web template=nginx address=10.77.0.80/24 page=/a.php", "only report: https-443"),
-            ("shop template=systemd unit=shop.service port=8000 address=10.77.0.81/24", "only report: http-8000"),
+            ("web template=nginx address=10.77.0.80/24 page=/a.php", "report-only client checks: https-443"),
+            (
+                "shop template=systemd unit=shop.service port=8000 address=10.77.0.81/24",
+                "report-only client checks: http-8000",
+            ),
         ] {
             let said = site.ccs(&format!("--addfromtemplate {entries} files=proposed files_from=node1")).unwrap();
             println!("{said}");

@@ -67,7 +67,7 @@ fn of_task(task: &Task, steps: &[Step], nodes: &[Node]) -> Option<TaskActivity> 
         }
         Plan::Database(database) => {
             let service = database.creation.service.name;
-            let activity = sentence!("making the copies of {name}", name = service.bare());
+            let activity = sentence!("making the replicas of {name}", name = service.bare());
             let work = work(WorkKind::Creation, activity.into(), sentence!("luci continues by itself.").into(), None);
             Some(TaskActivity { service: Some(service), ..work })
         }

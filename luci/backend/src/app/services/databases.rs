@@ -135,7 +135,7 @@ impl App {
         if copy.sets_aside {
             self.audit(who, Some(&cluster.name), "set-data-aside", copy.node.as_str(), "", "requested").await?;
         }
-        let message = sentence!("copy of {name} added on {node}", name = service.bare(), node = copy.node);
+        let message = sentence!("replica of {name} added on {node}", name = service.bare(), node = copy.node);
         let task = self.start(who, cluster, Start::new(copy, CHANGE, &cluster.name, message)).await?;
         Ok((review, Some(task)))
     }

@@ -49,11 +49,11 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
         post("/api/v1/clusters/{cluster}/services/{service}/database/remove", ADMINISTRATOR, remove)
             .doc(changes("Remove a database from the cluster; its data stays").takes::<DatabaseRemoval>()),
         post("/api/v1/clusters/{cluster}/services/{service}/database/add-copy", ADMINISTRATOR, add_copy)
-            .doc(changes("Check a node, and give it a copy of a database").takes::<NewCopy>()),
+            .doc(changes("Check a node, and give it a replica of a database").takes::<NewCopy>()),
         post("/api/v1/clusters/{cluster}/services/{service}/database/remove-copy", ADMINISTRATOR, remove_copy)
-            .doc(changes("Remove the copy of a database on a node").takes::<CopyRemoval>()),
+            .doc(changes("Remove the replica of a database on a node").takes::<CopyRemoval>()),
         post("/api/v1/clusters/{cluster}/services/{service}/database/rolling-restart", ADMINISTRATOR, restart)
-            .doc(says("Restart the copies of a database one by one", 202).gives_as::<StartedTaskBody>("Task")),
+            .doc(says("Restart the instances of a database one by one", 202).gives_as::<StartedTaskBody>("Task")),
         post(
             "/api/v1/clusters/{cluster}/services/{service}/database/actions/{action}",
             AccessRule::Service(Role::Operator),
@@ -270,7 +270,7 @@ async fn remove_copy(
     let name = ServiceName::parse(&service);
     let node = body.node.as_str();
     let primary = app.primary_of(&cluster, &name);
-    let message = sentence!("copy of {name} removed from {node}", name = name.bare(), node);
+    let message = sentence!("replica of {name} removed from {node}", name = name.bare(), node);
     let done = app.edit_conf(&who, &cluster, ConfVersion(body.base), message, |current| {
         Ok(edits::remove_copy(&current.loaded.document, model(current)?, (&name, node), primary.as_ref())?)
     });

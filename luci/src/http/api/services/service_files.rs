@@ -18,7 +18,7 @@ use crate::http::auth::{Route, get, post};
 pub(in crate::http::api) fn routes() -> Vec<Route> {
     vec![
         get("/api/v1/clusters/{cluster}/services/{service}/files", VIEWER, list)
-            .doc(says("List the files that follow a service, and their versions", 200).gives::<FileVersions>()),
+            .doc(says("List the synchronized files of a service, and their versions", 200).gives::<FileVersions>()),
         post("/api/v1/clusters/{cluster}/services/{service}/files/review", ADMINISTRATOR, compare).doc(
             says("Compare the files of the nodes; nothing is changed", 200).gives::<Review>().takes::<FileChoice>(),
         ),

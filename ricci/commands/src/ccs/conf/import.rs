@@ -197,7 +197,7 @@ fn read_names(words: &[String]) -> Result<BTreeMap<String, String>, CcsError> {
 
 fn write(import: &Import, file: &Path, options: &Options) -> Result<(), CcsError> {
     let Some(document) = &import.document else {
-        return Err(CcsError::new("nothing was written: the files name no nodes"));
+        return Err(CcsError::new("nothing was written: the files list no nodes"));
     };
     let mut target = Target::File(file.to_owned());
     let source = target.nothing()?;

@@ -135,7 +135,7 @@ fn add_copy(options: &Options, host: NodeConnection, words: &[String]) -> Result
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, copy) = block_on(AddCopy::plan(&nodes, &ServiceName::parse(name), node, &replace))?;
     announce(&review)?;
-    start(options, &nodes, copy.ok_or_else(|| CcsError::new("the node cannot hold a copy"))?, None)
+    start(options, &nodes, copy.ok_or_else(|| CcsError::new("the node cannot hold a replica"))?, None)
 }
 
 fn restart_database(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
@@ -191,7 +191,7 @@ fn add_from_template(options: &Options, host: NodeConnection, words: &[String]) 
     })?;
     if !review.proposed_files.is_empty() {
         print(&format!(
-            "To have those files follow the service: {} --syncfiles {}\n",
+            "To synchronize those files: {} --syncfiles {}\n",
             nodes.host.ccs(),
             model::rhel6_text::shell_word(name)
         ));

@@ -38,7 +38,7 @@ pub(in crate::ccs) fn list(options: &Options, host: NodeConnection, words: &[Str
         Some(paths) => format!("Paths: {paths}\n"),
         None => {
             format!(
-                "No files follow {name}. To see the proposal: {} --syncfiles {} --dry-run\n",
+                "No files of {name} are synchronized. To see the proposal: {} --syncfiles {} --dry-run\n",
                 nodes.host.ccs(),
                 shell_word(name)
             )

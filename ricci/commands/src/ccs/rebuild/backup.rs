@@ -62,7 +62,7 @@ async fn collect(nodes: &Nodes) -> procedures::Result<(ClusterArchive, Conf)> {
     }
     let witness = if conf.qdevice.is_some() { members.find(calls::WITNESS_CERTIFICATE).await? } else { None };
     if conf.qdevice.is_some() && witness.is_none() {
-        warn("the quorum device was set up by hand, so the archive lacks its certificate");
+        warn("the quorum device was set up by hand, so the archive does not contain its certificate");
     }
     let disabled = status.services.iter().filter(|service| service.state == ServiceState::Disabled);
     let archive = ClusterArchive {
@@ -102,7 +102,8 @@ impl Members<'_> {
 
     async fn require<A: DeserializeOwned>(&self, call: Call<(), A>) -> procedures::Result<A> {
         let found = self.find(call).await?;
-        found.ok_or_else(|| Failure::refused("the members lack cluster.conf or the key; run: clustat --diagnose"))
+        found
+            .ok_or_else(|| Failure::refused("the members do not have cluster.conf or the key; run: clustat --diagnose"))
     }
 
     /// Also those that only clients need, such as the password of a share.
@@ -113,7 +114,7 @@ impl Members<'_> {
         for name in names {
             match self.find(calls::SECRET.of(&name)).await? {
                 Some(secret) => drop(secrets.insert(name, secret)),
-                None => warn(format!("no member has the secret {name}, so the archive lacks it")),
+                None => warn(format!("no member has the secret {name}, so the archive does not contain it")),
             }
         }
         Ok(secrets)

@@ -55,7 +55,7 @@ fn of_service(service: &Service, archive: &ClusterArchive) -> Vec<String> {
         let except = if except.is_empty() { except } else { format!(", and {except}") };
         lines.push(format!("local files outside of {paths}{except}"));
     } else if service.database.is_none() && start_order(service).iter().any(|it| has_local_files(&it.kind)) {
-        lines.push("its settings and local files, because no files follow the service".to_owned());
+        lines.push("its settings and local files, because the service has no synchronized files".to_owned());
     }
     lines
 }
@@ -104,7 +104,7 @@ mod tests {
         let expected = "The archive cannot bring back:\n\
             - web: local files outside of /etc/web\n\
             - mail: the data in /srv/spool. Connect the nodes to /dev/san/spool before a rebuild\n\
-            - mail: its settings and local files, because no files follow the service\n\
+            - mail: its settings and local files, because the service has no synchronized files\n\
             - shop: the replicated folder shop. A rebuild leaves the service disabled\n\
             - db: commits that are not archived in /mnt/backup\n\
             - old: its data, because it is disabled. After a rebuild, run: ccs --restoredatabase old time=latest\n\

@@ -53,7 +53,9 @@ impl RebuildSource {
         let replacement = replacement.map(|file| Target::File(file.to_owned()).read()).transpose()?;
         let source = Self::new(archive, replacement.as_ref().map(|file| file.text.as_str()))?;
         for name in secret_names(&source.text).iter().filter(|name| !source.archive.secrets.contains_key(*name)) {
-            warn(format!("the archive lacks the secret {name}; create /etc/cluster/secrets/{name} on each node"));
+            warn(format!(
+                "the archive does not contain the secret {name}; create /etc/cluster/secrets/{name} on each node"
+            ));
         }
         Ok(source)
     }

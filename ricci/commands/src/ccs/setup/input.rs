@@ -88,7 +88,7 @@ impl ClusterSpec {
         let at_board = at_board.filter(|it| it.attributes.get("ip") == hardware.board.as_ref());
         let others = at_board.flat_map(|it| &it.nodes).filter(|(other, _)| other != node);
         let swapped = others.map(|(other, _)| {
-            format!("the address for {other} is that of the board in {node}; ip= has the order of nodes=")
+            format!("the address for {other} is that of the BMC in {node}; ip= has the order of nodes=")
         });
         let lacking = (self.watchdog && !has_watchdogs && !hardware.has_watchdog).then(|| {
             let why = hardware
@@ -179,7 +179,7 @@ fn devices(
     let plugs = login.remove("plug");
     if !has_plugs {
         if plugs.is_some() {
-            return Err(CcsError::usage(format!("{agent} has no plug=; each node has a board with its own ip=")));
+            return Err(CcsError::usage(format!("{agent} has no plug=; each node has a BMC with its own ip=")));
         }
         let with = |ip: &str| login.clone().into_iter().chain([("ip".to_owned(), ip.to_owned())]).collect();
         let boards = nodes.iter().zip(per_node("ip", addresses.as_deref(), nodes)?);
@@ -269,7 +269,7 @@ pub(super) mod tests {
                 .concat()
         };
         assert_eq!(misfits(Some("x"), true) + &misfits(None, true), "");
-        assert!(misfits(Some("y"), true).starts_with("the address for b is that of the board in a"));
+        assert!(misfits(Some("y"), true).starts_with("the address for b is that of the BMC in a"));
         assert!(misfits(None, false).starts_with("a has no usable watchdog"));
     }
 

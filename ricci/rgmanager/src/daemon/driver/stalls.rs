@@ -116,7 +116,7 @@ impl Driver {
         let (cause, remedy) = match lost.first().and_then(|first| first.name.as_ref()) {
             Some(host) => (
                 sentence!(
-                    "corosync on {node} cannot complete a membership, and does not reach {others}",
+                    "corosync on {node} cannot form a cluster membership, and cannot reach {others}",
                     node,
                     others = self_exclusion::names(lost.iter().copied())
                 ),
@@ -126,7 +126,7 @@ impl Driver {
                 ),
             ),
             None => (
-                sentence!("corosync on {node} cannot complete a membership", node),
+                sentence!("corosync on {node} cannot form a cluster membership", node),
                 sentence!("Two other nodes may not reach each other. Find the cause with: clustat --diagnose"),
             ),
         };

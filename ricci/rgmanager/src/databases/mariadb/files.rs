@@ -96,7 +96,7 @@ pub(super) fn objection(name: &str) -> Option<&'static str> {
     if name.is_empty() || !name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_') {
         Some("the name is invalid")
     } else if omits_data(name) {
-        Some("every copy must have all data")
+        Some("every instance must have all data")
     } else {
         (is_own(name) || switched.is_some_and(is_own)).then_some("the cluster sets it")
     }
@@ -227,7 +227,7 @@ impl Files {
     pub(super) fn write_options(&self, ctx: &Context, settings: &Settings) -> DriverResult<String> {
         let Layout { data, socket, options, .. } = &self.layout;
         if let Some(name) = options.keys().find(|name| omits_data(name)) {
-            return Err(format!("every copy must have all data; remove {name} from the option files of MariaDB"));
+            return Err(format!("every instance must have all data; remove {name} from the option files of MariaDB"));
         }
         let mut text = format!("[mysqld]\n{DEFAULTS}");
         text += &line("max_binlog_size", (self.kept_bytes() / 8).min(1 << 30));

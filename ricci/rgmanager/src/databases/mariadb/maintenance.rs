@@ -77,7 +77,7 @@ impl Mariadb {
         }
         self.ask(files, "STOP SLAVE SQL_THREAD").await?;
         if self.log(files).await?.history == *history {
-            tracing::info!("{}: removing statements that change no data from the history of this standby", files.unit);
+            tracing::info!("{}: removing statements that change no data from the history of this replica", files.unit);
             self.standby.bookmark = None;
             self.ask(files, "RESET MASTER").await?;
             // This fails after another local statement. `gtid_slave_pos` has the position, too.

@@ -225,13 +225,16 @@ impl Mariadb {
             .extend(unmatched.map(|client| format!("MariaDB cannot match the clients {client}; list their addresses")));
         let scheduler = files.layout.options.get("event_scheduler").map(|value| value.to_lowercase());
         if matches!(scheduler.as_deref(), Some("on" | "1")) {
-            faults.push("the event scheduler is off, because events would write to standbys".into());
+            faults.push("the event scheduler is off, because events would write to replicas".into());
         }
         faults.extend(self.findings.placeholders.iter().flatten().map(|view| {
-            format!("the view {view} was broken, so this copy lacks its definition; drop or replace it on the primary")
+            format!(
+                "the view {view} was broken, so this instance does not have its definition; drop or replace it on \
+                the primary"
+            )
         }));
         faults.extend(self.findings.volatile_table.iter().map(|table| {
-            format!("the MEMORY table {table} differs between the copies after a restart; convert it to InnoDB")
+            format!("the MEMORY table {table} differs between the instances after a restart; convert it to InnoDB")
         }));
         faults.extend(self.findings.upgraded.clone().and_then(Result::err));
         ctx.warn((!faults.is_empty()).then(|| faults.join("; ")));
@@ -334,7 +337,7 @@ impl Mariadb {
         let has_local_writes = !has_term && history.has_local_writes() && !self.standby.has_vouched;
         let state = if !has_term {
             if is_writable && !matches!(ctx.job.role, Role::Watch) {
-                tracing::warn!("database {}: read_only was off on this standby; enabling it", ctx.job.database.name);
+                tracing::warn!("database {}: read_only was off on this replica; enabling it", ctx.job.database.name);
                 // A client's lock can prevent that until the next look.
                 drop(self.query(files, READ_ONLY, ANSWER_WAIT).await);
             }
@@ -414,7 +417,7 @@ impl Server for Mariadb {
         let Err(why) = self.launch(ctx, &[]).await else { return self.configure(ctx).await };
         let is_beyond_repair = why.contains(UNDECIDED) || files.has_crashed_before_upgrade().await;
         if is_beyond_repair && matches!(job.role, Role::Standby { repair: Repair::Replace, .. }) {
-            tracing::warn!("database {} needs a new copy on this node: its crash recovery fails", job.database.name);
+            tracing::warn!("database {} needs a new replica on this node: its crash recovery fails", job.database.name);
             Folder::judge(&files.layout.data, &files.layout.contents(), job).set_unfinished(true).await?;
         }
         Err(why)

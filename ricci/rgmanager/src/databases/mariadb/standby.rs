@@ -56,7 +56,7 @@ impl Mariadb {
         let mut has_readers = true;
         let patience = PollDeadline::new(REPLAY_WAIT, "apply its relay log");
         let error = loop {
-            let stream = self.stream(files).await?.ok_or("the source of this standby was removed")?;
+            let stream = self.stream(files).await?.ok_or("the source of this replica was removed")?;
             received.extend(&stream.received());
             if stream.applied().reaches(&received) {
                 self.note_progress(files, &stream)?;
@@ -152,10 +152,12 @@ impl Mariadb {
         }
         match (history.contains(&own), has_term) {
             (false, false) => {
-                return Ok(FollowAbility::Later("it is not promoted, and lacks commits of this copy".into()));
+                return Ok(FollowAbility::Later("it is not promoted, and is missing commits of this instance".into()));
             }
             (false, true) if own.has_local_writes() => return Ok(FollowAbility::Stray),
-            (false, true) => return Ok(FollowAbility::NeedsCopy(format!("it has commits that {source} lacks"))),
+            (false, true) => {
+                return Ok(FollowAbility::NeedsCopy(format!("it has commits that {source} does not have")));
+            }
             (true, true) if is_refused => {
                 return Ok(FollowAbility::NeedsCopy(format!("{source} no longer has the log")));
             }

@@ -177,7 +177,7 @@ impl Postgresql {
         }
         let Some(position) = self.closed else {
             if idle >= INCONSISTENT_MAX {
-                return Err("PostgreSQL lacks log that it needs to start".into());
+                return Err("PostgreSQL is missing WAL that it needs to start".into());
             }
             return Ok(ServerObservation::from(State::Starting));
         };

@@ -419,7 +419,7 @@ impl Postgresql {
         }
         // The primary has started with higher limits. The replay continues only after a restart.
         if self.is_paused && files.raised().await? != files.generated("raised.conf") {
-            tracing::info!("database {}: restarting this standby with the limits of {source}", ctx.job.database.name);
+            tracing::info!("database {}: restarting this replica with the limits of {source}", ctx.job.database.name);
             self.stop(ctx).await?;
             let stream = Self::stream_from(ctx, files, source);
             return self.start_standby(ctx, files, ConfiguredRole::Follows(source.clone()), &stream).await;

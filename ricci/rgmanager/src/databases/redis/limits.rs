@@ -22,7 +22,7 @@ pub(super) fn write_refusal(info: &ServerInfo, files: &Files) -> Option<String> 
     }
     let good: u64 = info.text("min_slaves_good_slaves").parse().ok()?;
     let needed: u64 = files.in_force().get(STANDBYS_NEEDED)?.parse().ok()?;
-    (good < needed).then(|| format!("it has fewer standbys than {STANDBYS_NEEDED}"))
+    (good < needed).then(|| format!("it has fewer replicas than {STANDBYS_NEEDED}"))
 }
 
 impl Redis {
@@ -40,7 +40,7 @@ impl Redis {
         let configured = files.in_force().get("maxclients").and_then(|it| it.parse().ok()).unwrap_or(CLIENTS_DEFAULT);
         let limit = if is_blocked { (connected + EXTRA_STEP).min(configured + EXTRA_MAX) } else { configured };
         if !is_raised {
-            tracing::warn!("{}: all {present} connections are in use; adding some for a standby", files.unit);
+            tracing::warn!("{}: all {present} connections are in use; adding some for a replica", files.unit);
             files.generate(RAISED, "yes\n")?;
         }
         self.ask(files, &[&["CONFIG", "SET", "maxclients", &limit.to_string()]]).await?;

@@ -170,7 +170,7 @@ impl ServerInfo {
         } else if position.timeline == term || (is_exact && position.timeline == fork.timeline && position <= fork) {
             FollowAbility::Follows { behind: None }
         } else {
-            FollowAbility::NeedsCopy("it may have writes that the primary lacks".into())
+            FollowAbility::NeedsCopy("it may have writes that the primary does not have".into())
         }
     }
 

@@ -28,10 +28,10 @@ impl Step<'_> {
         let is_self_contained = SELF_CONTAINED.contains(&kind);
         let program = match self.trial.runs.dry_run(spec.clone()).await {
             Ok(_) if self.is_preceded && !is_self_contained => {
-                return Err(SkipReason(sentence!("it needs the resources before it")));
+                return Err(SkipReason(sentence!("it depends on resources that start before it")));
             }
             Ok(Some(program)) if validates => program,
-            Ok(_) => return Err(SkipReason(sentence!("no test of it is known"))),
+            Ok(_) => return Err(SkipReason(sentence!("the cluster has no configuration test for it"))),
             Err(why) => {
                 self.find_regardless(CheckCode::Installation, why);
                 return Ok(());
@@ -65,7 +65,7 @@ impl Step<'_> {
                 return Err(SkipReason(sentence!("its test needs the address of the service")));
             }
             OCF_SUCCESS => {}
-            OCF_ERR_UNIMPLEMENTED => return Err(SkipReason(sentence!("no test of it is known"))),
+            OCF_ERR_UNIMPLEMENTED => return Err(SkipReason(sentence!("the cluster has no configuration test for it"))),
             _ if kind == "nginx" && lacks_network(&output) => {
                 return Err(SkipReason(sentence!("its test needs the network")));
             }

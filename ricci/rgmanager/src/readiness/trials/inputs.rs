@@ -127,7 +127,8 @@ impl Step<'_> {
         };
         let Some(wanted) = needs.inputs.get(&self.resource) else { return };
         if self.compare_inputs(unit, user, wanted).await.is_none() || wanted.is_partial {
-            let text = sentence!("some files that {unit} names, because they are too many or cannot be listed", unit);
+            let text =
+                sentence!("some files that {unit} refers to, because they are too many or cannot be listed", unit);
             self.skip(CheckCode::Input, text);
         }
     }

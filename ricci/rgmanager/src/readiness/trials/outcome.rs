@@ -176,11 +176,12 @@ impl TrialOutcome {
             all.extend(owner.iter().flat_map(|owner| owner.blocked_ports(node)).map(|port| blocked(node, port)));
             all.push(TrialCheck::skipped(
                 CheckCode::Other,
-                sentence!("whatever the older release on {node} skips", node),
+                sentence!("anything that the older release on {node} cannot check", node),
             ));
         }
         if owner.is_none() {
-            let text = sentence!("the ports and files that the owner uses, because its checks have no result");
+            let text =
+                sentence!("the ports and files that the owner uses, because its readiness checks have no result");
             all.push(TrialCheck::skipped(CheckCode::Input, text));
         }
         let of_owner = owner.map(Self::found);

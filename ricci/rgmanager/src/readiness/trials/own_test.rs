@@ -34,7 +34,7 @@ fn lacks_address(output: &str) -> bool {
 
 impl Step<'_> {
     pub(super) fn skip_own_test(&mut self, name: &str) {
-        self.skip_configuration(name, sentence!("no test of it is known"));
+        self.skip_configuration(name, sentence!("the cluster has no configuration test for it"));
     }
 
     pub(super) fn skip_configuration(&mut self, name: &str, why: Sentence) {

@@ -86,9 +86,11 @@ impl Agent {
         let is_foreign = |view: View| view.is_foreign(&self.check.service);
         let was_foreign = is_foreign(self.context.view());
         match self.look().await {
-            (MonitorResult::Promoted, finished) if was_foreign && is_foreign(self.context.view()) => {
-                with_failure(finished, OCF_ERR_GENERIC, "the copy is a primary, but this node does not own the service")
-            }
+            (MonitorResult::Promoted, finished) if was_foreign && is_foreign(self.context.view()) => with_failure(
+                finished,
+                OCF_ERR_GENERIC,
+                "the instance is a primary, but this node does not own the service",
+            ),
             (MonitorResult::Promoted | MonitorResult::Unpromoted, finished) => with_code(finished, OCF_SUCCESS),
             (MonitorResult::Stopped | MonitorResult::Failed, finished) => finished,
         }
@@ -98,7 +100,7 @@ impl Agent {
         match self.look().await {
             (MonitorResult::Promoted, finished) => with_code(finished, OCF_SUCCESS),
             (MonitorResult::Unpromoted, finished) => {
-                with_failure(finished, OCF_NOT_RUNNING, "the copy is not the primary")
+                with_failure(finished, OCF_NOT_RUNNING, "the instance is not the primary")
             }
             (MonitorResult::Stopped | MonitorResult::Failed, finished) => finished,
         }
@@ -172,7 +174,7 @@ impl Agent {
             match self.abort.run_until_cancelled(free).await {
                 None => return Err(Box::new(self.canceled())),
                 Some(Err(_)) => {
-                    let cause = "the promotion of another copy has not ended".to_owned();
+                    let cause = "the promotion of another instance has not ended".to_owned();
                     return Err(Box::new(self.check.refused(OCF_ERR_GENERIC, cause)));
                 }
                 Some(Ok(())) => self.set_role(Some(Role::Promoting)).await,

@@ -109,7 +109,7 @@ impl Machine<'_> {
     fn secrets(&self) -> Option<Cause> {
         let node = self.node;
         let name = self.facts.secrets_missing.first()?;
-        let problem = sentence!("{node} lacks the password {name} that cluster.conf refers to.", node, name);
+        let problem = sentence!("{node} does not have the password {name} that cluster.conf refers to.", node, name);
         let cause = self.found("secret-missing", problem);
         let has_all = |facts: &NodeFacts| facts.outline().is_some() && facts.secrets_missing.is_empty();
         Some(match self.cluster.known.iter().find(|(_, facts)| has_all(facts)) {
@@ -214,7 +214,7 @@ impl Machine<'_> {
             let hostname = &facts.hostname;
             let other = &own.node;
             let problem = sentence!(
-                "The host name of {node} is {hostname}, so corosync takes it for {other}.",
+                "The host name of {node} is {hostname}, so corosync mistakes it for {other}.",
                 node,
                 hostname,
                 other

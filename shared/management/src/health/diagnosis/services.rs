@@ -212,7 +212,7 @@ impl Services<'_> {
         let service = &explanation.service;
         let rival = |test: &Test| match test {
             Test::Exclusive { with, .. } => with.first().map(|other| {
-                let problem = sentence!("{service} cannot run beside {other}.", service, other);
+                let problem = sentence!("{service} cannot run on the same node as {other}.", service, other);
                 let cause = Cause::new("service-conflict", problem).run(format!("clusvcadm -d {}", word(other)));
                 cause.advise(sentence!("To stop {other} in its favor, run:", other))
             }),

@@ -99,7 +99,7 @@ pub(super) fn values<'a>(service: &'a Service, attribute: &'a str) -> impl Itera
 
 fn shares_all(service: &Service) -> Sentence {
     let name = service.name.bare();
-    sentence!("{name} exists, and a further project shares its address and folder; leave this out", name)
+    sentence!("the service {name} exists, and an added project shares its address and folder; omit this value", name)
 }
 
 impl NewApplication {
@@ -182,7 +182,7 @@ impl NewApplication {
         let source = match nodes(conf, "source", &self.source)?.as_slice() {
             [] => None,
             [node] if chosen.contains(node) => Some(node.clone()),
-            _ => return Err(invalid("source", sentence!("choose one of the nodes that get a copy"))),
+            _ => return Err(invalid("source", sentence!("choose one of the nodes that get an instance"))),
         };
         let store = super::store::parse(&self.store, &directory)?;
         let ip = parse_address(&address).unwrap_or(IpAddr::from([0; 4]));

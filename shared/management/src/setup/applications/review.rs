@@ -82,7 +82,7 @@ impl Hosts {
             [_] => None,
             _ => Some(error(
                 sentence!("Several nodes have a project in {directory}", directory),
-                sentence!("Choose as the source the node whose data counts."),
+                sentence!("As the source, choose the node whose data you want to keep."),
             )),
         });
         let found = all.first().and_then(|(node, facts)| Some((*node, facts.found.as_ref()?)));
@@ -305,7 +305,8 @@ fn of_project(wanted: &ApplicationSpec, found: &InspectedProject, node: &NodeNam
         error(
             sentence!("The container {name} mounts {path}, but the Compose file does not say so", name, path),
             sentence!(
-                "If a variable of your shell chose it, set that in {directory}/.env. Else run: docker compose up -d",
+                "If a shell variable set this path, define the variable in {directory}/.env. Otherwise run: docker \
+                 compose up -d",
                 directory
             ),
         )
@@ -323,14 +324,17 @@ fn of_project(wanted: &ApplicationSpec, found: &InspectedProject, node: &NodeNam
                 name,
                 size = size_text(*bytes)
             ),
-            sentence!("If that is data, give it a volume first. To list the files: docker diff {name}", name),
+            sentence!(
+                "If you need these files, put them in a volume first. To list the files: docker diff {name}",
+                name
+            ),
         )
     }));
     if found.volume_bytes > found.free_bytes {
         let free = size_text(found.free_bytes);
         let size = size_text(found.volume_bytes);
         findings.push(error(
-            sentence!("{node} has {free} free, but a copy needs {size}", node, free, size),
+            sentence!("{node} has {free} free, but a replica needs {size}", node, free, size),
             sentence!("Free or add space for {directory}.", directory),
         ));
     }
@@ -386,12 +390,17 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
         VolumeLocation::External => Some(error(
             sentence!("The external volume {name} stays on its node", name = volume.name),
             sentence!(
-                "Replace “external: true” with “name: {name}” to take it along. If its data may stay on each node, enter local={name}",
+                "Replace “external: true” with “name: {name}” so that it moves with the service. If its data may stay \
+                 on each node, enter local={name}",
                 name = volume.name
             ),
         )),
         VolumeLocation::Driver(driver) => Some(warning(
-            sentence!("The volume {name} is left to the driver {driver}", name = volume.name, driver),
+            sentence!(
+                "The volume {name} is managed by the driver {driver}, not by the cluster",
+                name = volume.name,
+                driver
+            ),
             sentence!("Make sure that it does the same on every node."),
         )),
         _ => None,
@@ -399,7 +408,7 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
     findings.extend(found.left_volumes.iter().filter(|name| !wanted.local.contains(name)).map(|name| {
         warning(
             sentence!("The volume {name} stays on its node, because its service has no container", name),
-            sentence!("To take it along, first run: docker compose create SERVICE"),
+            sentence!("To have it move with the service, first run: docker compose create SERVICE"),
         )
     }));
     for part in &found.project.parts {
@@ -431,7 +440,7 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
                 by = part.name,
                 path
             );
-            warning(text, sentence!("If that is data, give the volume a name."))
+            warning(text, sentence!("If you need these files, give the volume a name."))
         }));
     }
     findings
@@ -444,7 +453,7 @@ fn of_port(wanted: &ApplicationSpec, part: &ComposeService, port: &Port) -> Opti
     if address.is_loopback() {
         return Some(warning(
             sentence!(
-                "{by} publishes a port only on {address}, so that port serves nobody at {service}",
+                "{by} publishes a port only on {address}, so clients cannot reach that port at {service}",
                 by,
                 address,
                 service

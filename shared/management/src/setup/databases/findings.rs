@@ -91,7 +91,7 @@ pub(super) fn of_new_nodes(conf: &Conf, reports: &[Report]) -> Vec<Finding> {
     {
         findings.push(error(
             sentence!("{directory} on {nodes} is a mount point or on a shared file system", directory, nodes),
-            sentence!("Each copy needs a local folder that can be renamed. Mount the disk one level higher."),
+            sentence!("Each instance needs a local folder that can be renamed. Mount the disk one level higher."),
         ));
     }
     let outside = answers(reports).flat_map(|(node, facts)| facts.unattached.iter().map(move |it| (node, *it)));
@@ -136,7 +136,7 @@ pub(super) fn of_equipment((source, theirs): Host<'_>, (node, own): Host<'_>) ->
     }
     let missing = Some(missing.join(", ")).filter(|missing| !missing.is_empty())?;
     Some(warning(
-        sentence!("{node} lacks what {source} has: {missing}", node, source, missing),
+        sentence!("Installed on {source} but missing on {node}: {missing}", node, source, missing),
         sentence!("Install and configure the server in the same way on all nodes."),
     ))
 }
@@ -156,12 +156,12 @@ pub(super) fn of_target((node, installed): Host<'_>, bytes: u64, may_replace: bo
     }
     if installed.free_bytes < needed {
         findings.push(error(
-            sentence!("{node} has {free} free, but a copy needs {size}", node, free, size = size_text(needed)),
+            sentence!("{node} has {free} free, but a replica needs {size}", node, free, size = size_text(needed)),
             sentence!("Free or add space for {directory}.", directory),
         ));
     } else if installed.free_bytes < needed.saturating_add(bytes) {
         findings.push(warning(
-            sentence!("{node} has {free} free: too little to keep the old copy during a rebuild", node, free),
+            sentence!("{node} has {free} free: too little to keep the old data during a rebuild", node, free),
             sentence!("Free or add space for {directory}.", directory),
         ));
     }

@@ -173,7 +173,7 @@ impl NewDatabase {
         let source = match nodes(conf, "source", &self.source)?.as_slice() {
             [] => None,
             [node] if copies.contains(node) => Some(node.clone()),
-            _ => return Err(invalid("source", sentence!("choose one of the nodes that get a copy"))),
+            _ => return Err(invalid("source", sentence!("choose one of the nodes that get an instance"))),
         };
         Ok(NewDatabaseSpec {
             clients: clients(offer, &self.clients)?,

@@ -99,7 +99,7 @@ fn source<'a>(wanted: &NewDatabaseSpec, hosts: &[Host<'a>]) -> Result<Option<Hos
             let sizes: Vec<String> = with_data.map(|(node, it)| format!("{node} ({})", size_text(it.bytes))).collect();
             Err(error(
                 sentence!("Several nodes have data: {nodes}", nodes = sizes.join(", ")),
-                sentence!("Choose the source: the node whose data the database gets."),
+                sentence!("Choose the source: the node whose data the database starts with."),
             ))
         }
     }
@@ -120,8 +120,10 @@ fn of_options(wanted: &NewDatabaseSpec, conf: &Conf) -> Vec<Finding> {
     }
     match wanted.mode {
         ReplicationMode::Async => findings.push(warning(
-            sentence!("A failover can lose the last commits, and nobody is asked first"),
-            sentence!("cluster.conf records that you accept this. What the old primary has is set aside, not deleted."),
+            sentence!("A failover can lose the last commits, without asking for confirmation"),
+            sentence!(
+                "cluster.conf records that you accept this. The data of the old primary is set aside, not deleted."
+            ),
         )),
         ReplicationMode::Strict if wanted.nodes.len() == 2 => findings.push(warning(
             sentence!("With two nodes and always two copies, commits wait while either node is down"),
@@ -241,7 +243,7 @@ pub fn new_copy_query(conf: &Conf, name: &ServiceName, node: &str, replace: &str
     let node = edits::one_node(conf, node)?;
     let others: Vec<NodeName> = conf.copy_nodes(service).map(|node| node.name.clone()).collect();
     if others.contains(&node) {
-        return Err(invalid("node", sentence!("{node} already has a copy of {name}", node, name = name.bare())));
+        return Err(invalid("node", sentence!("{node} already has an instance of {name}", node, name = name.bare())));
     }
     let addresses = start_order(service).into_iter().flat_map(things).filter_map(|thing| match thing {
         FootprintItem::Address(address) => Some(address),

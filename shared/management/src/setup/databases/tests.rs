@@ -97,7 +97,7 @@ fn faults_of_a_node_prevent_the_database() {
     let cases: [Case; 5] = [
         (|it| it.version = "17".into(), "The nodes have different versions: 15 (n1, n3), 17 (n2)"),
         (|it| it.version_needed = Some("15".into()), "PostgreSQL on n2 is too old"),
-        (|it| it.free_bytes = 100 << 20, "n2 has 100 MB free, but a copy needs 552 MB"),
+        (|it| it.free_bytes = 100 << 20, "n2 has 100 MB free, but a replica needs 552 MB"),
         (|it| it.is_mounted = true, "/data on n2 is a mount point or on a shared file system"),
         (|it| it.port = 5433, "The nodes use different ports: 5432 (n1, n3), 5433 (n2)"),
     ];
@@ -151,7 +151,7 @@ fn database_is_added_changed_and_removed() {
     let remove = |text: &str, node, primary: &str| {
         edits::remove_copy(&load(text).document, &conf(text), (&name, node), Some(&primary.into()))
     };
-    assert!(remove(&text, "n1", "n2").unwrap_err().text.text().contains("needs two copies"));
+    assert!(remove(&text, "n1", "n2").unwrap_err().text.text().contains("needs two instances"));
     // Another service in the domain keeps its nodes.
     text = text.replace("<service name='web'", "<service domain='db-copies' name='web'");
     text = edited(&text, &edits::add_copy(&load(&text).document, &conf(&text), &name, &"n3".into()).unwrap());

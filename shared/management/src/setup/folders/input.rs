@@ -156,11 +156,11 @@ impl NewFolder {
             chosen = allowed.map(|node| node.name.clone()).collect();
         }
         let pair: [NodeName; 2] =
-            chosen.try_into().map_err(|_| invalid("nodes", sentence!("choose the two nodes that get a copy")))?;
+            chosen.try_into().map_err(|_| invalid("nodes", sentence!("choose the two nodes that get a replica")))?;
         let source = match nodes(conf, "source", &self.source)?.as_slice() {
             [] => None,
             [node] if pair.contains(node) => Some(node.clone()),
-            _ => return Err(invalid("source", sentence!("choose one of the nodes that get a copy"))),
+            _ => return Err(invalid("source", sentence!("choose one of the nodes that get an instance"))),
         };
         let spaces = self.spaces(conf, &pair)?;
         let erase = items(&self.erase).map(str::to_owned).collect();
@@ -191,7 +191,7 @@ impl NewFolder {
             };
             for node in named {
                 if !pair.contains(&node) {
-                    return Err(invalid("space", sentence!("choose one of the nodes that get a copy")));
+                    return Err(invalid("space", sentence!("choose one of the nodes that get an instance")));
                 }
                 if spaces.insert(node.clone(), space.to_owned()).is_some() {
                     return Err(invalid("space", sentence!("{name} is listed twice", name = node)));

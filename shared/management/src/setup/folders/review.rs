@@ -146,9 +146,15 @@ pub fn review_folder(
     }
     let definition = Definition::on(name, wanted.nodes.iter(), &known, |node, _| Some(spaces.get(node)?.device(name)));
     changes.extend(definition.as_ref().map(|Definition { hosts: [one, other], port, .. }| {
-let first = one.address;
-let second = other.address;
-        sentence!("Replicate between {first} and {second} on TCP port {port}. If only that connection fails, the standby is fenced", first, second, port)
+        let first = one.address;
+        let second = other.address;
+        sentence!(
+            "Replicate between {first} and {second} on TCP port {port}. If only that connection fails, the \
+            replica is fenced",
+            first,
+            second,
+            port
+        )
     }));
     let review = sorted(findings, changes);
     let layout = |definition| Layout {
@@ -205,7 +211,7 @@ pub fn review_existing(
 /// Why the best copy cannot be mounted.
 fn unusable(name: &str, node: &NodeName, condition: Option<Condition>, survey: &Survey) -> Option<Finding> {
     if !is_current(condition) {
-        let text = sentence!("No available node has an up-to-date copy of the folder {name}", name);
+        let text = sentence!("No available node has an up-to-date replica of the folder {name}", name);
         return Some(error(text, sentence!("Check on both nodes: drbdadm status {name}", name)));
     }
     let text = sentence!("The file system of the folder {name} on {node} is damaged", name, node);
@@ -229,8 +235,8 @@ fn of_source(wanted: &FolderSpec, owner: Option<&NodeName>, source: &NodeName) -
 
 fn on_file(node: &NodeName) -> Finding {
     warning(
-        sentence!("The copy on {node} is a file on its system disk", node),
-        sentence!("That works, but a volume group or a disk is faster, and the makers of DRBD advise one."),
+        sentence!("The replica on {node} is a file on its system disk", node),
+        sentence!("That works, but a volume group or a disk is faster, and the DRBD developers recommend one."),
     )
 }
 
@@ -314,18 +320,22 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
     let mut changes = Vec::new();
     let needs_copy = service.is_some() || (!discards && has_files(node) && copied_to(node).is_none());
     if let Some(mut finding) = unusable(name, node, condition, survey).filter(|_| needs_copy) {
-        let discard = sentence!("To delete it without a copy, use: ccs --rmfolder {name} discard={name}", name);
+        let discard =
+            sentence!("To delete it without copying its files first, use: ccs --rmfolder {name} discard={name}", name);
         finding.remedy = Text::sentences([finding.remedy].into_iter().chain(service.is_none().then(|| discard.into())));
         findings.push(finding);
     }
     if let Some(service) = service.filter(|_| !may_run(node)) {
         let text =
             sentence!("{node} would keep the files, but is not in the failover domain of {service}", node, service);
-        findings.push(error(text, sentence!("Bring the other copy back, or add {node} to the domain.", node)));
+        findings.push(error(text, sentence!("Bring the other replica back, or add {node} to the domain.", node)));
     }
     if let Some(used_by) = service.filter(|_| discards) {
         let text = sentence!("{what} is already used by {used_by}", what = name, used_by);
-        findings.push(error(text, sentence!("Only a folder without a service can be deleted without a copy.")));
+        findings.push(error(
+            text,
+            sentence!("Only a folder without a service can be deleted without copying its files first."),
+        ));
     }
     if let Some(path) = user.and_then(|(_, path)| path).filter(|path| super::clean_path(path) != *mountpoint) {
         findings.push(error(
@@ -344,7 +354,7 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
         if facts.free_bytes < needed {
             let free = size_text(facts.free_bytes);
             let size = size_text(needed);
-            let text = sentence!("{node} has {free} free, but a copy needs {size}", node, free, size);
+            let text = sentence!("{node} has {free} free, but a replica needs {size}", node, free, size);
             let remedy = sentence!("Free or add space for {directory}.", directory = mountpoint);
             findings.push(if facts.mounts.is_empty() { warning(text, remedy) } else { error(text, remedy) });
         }
@@ -358,13 +368,15 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
     }
     match service {
         Some(service) => changes.extend([
-            sentence!("Stop {service} for the last changes of the copy", service),
+            sentence!("Stop {service} to copy the last changes", service),
             sentence!("Copy the files to the plain folder {mountpoint} on {node}", mountpoint, node),
             sentence!("Let {service} run only on {node}", service, node),
         ]),
-        None if discards => changes.push(sentence!("Delete the files of the folder {name} without a copy", name)),
+        None if discards => {
+            changes.push(sentence!("Delete the files of the folder {name} without copying them first", name))
+        }
         None => changes.push(match copied_to(node) {
-            Some(path) => sentence!("Keep the copy in {path} on {node}", path, node),
+            Some(path) => sentence!("Keep the replica in {path} on {node}", path, node),
             None => sentence!("Copy any files to a new folder beside {mountpoint} on {node}", mountpoint, node),
         }),
     }

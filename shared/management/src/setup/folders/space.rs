@@ -152,7 +152,7 @@ impl Chooser<'_> {
     }
 
     fn not_local(&self, name: &str) -> Sentence {
-        sentence!("{name} does not belong to {node} alone", name, node = self.node)
+        sentence!("{name} is not used exclusively by {node}", name, node = self.node)
     }
 
     fn in_group(&self, group: &VolumeGroup) -> Result<Space, Sentence> {

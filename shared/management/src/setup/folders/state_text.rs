@@ -12,8 +12,8 @@ pub fn protection(folder: &FolderStatus) -> Sentence {
     match folder.protection() {
         FolderProtection::TwoNodes => sentence!("every write is on two nodes"),
         FolderProtection::Alone(node) => sentence!("new writes are only on {node}", node),
-        FolderProtection::NoCopy => sentence!("no available copy is up to date"),
-        FolderProtection::Unknown => sentence!("no node reports a running copy"),
+        FolderProtection::NoCopy => sentence!("no available replica is up to date"),
+        FolderProtection::Unknown => sentence!("no node reports a running replica"),
     }
 }
 

@@ -662,7 +662,7 @@ pub const KINDS: &[ResourceKind] = &[
                 .example("/srv/shop"),
             same("project").effect("Default: the name of the folder."),
             same("store").effect(
-                "The folder with the volumes; ccs --movevolumes sets it. With none, they stay in the directory.",
+                "The folder with the volumes; ccs --movevolumes sets it. If it is not set, they stay in the directory.",
             ),
             same("files").effect("Separated by commas. Default: the files that Compose finds in the folder."),
             same("env_files").effect("Separated by commas. Default: .env."),

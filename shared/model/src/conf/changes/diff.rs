@@ -389,10 +389,10 @@ fn diff_service(changes: &mut Changes, subject: &Value, old: &Service, new: &Ser
     changes.compare_option(subject, "starts after", &list(&old.rules.after), &list(&new.rules.after));
     diff_size(changes, subject, old.rules.demand, new.rules.demand);
     changes.compare_switch(subject, "hard dependency", old.depend_hard, new.depend_hard);
-    changes.compare_switch(subject, "copies on all nodes", old.copies, new.copies);
+    changes.compare_switch(subject, "instances on all nodes", old.copies, new.copies);
     let needs =
         |service: &Service| service.needs.iter().map(ToString::to_string).reduce(|all, one| format!("{all}, {one}"));
-    changes.compare_option(subject, "needed copies", &needs(old), &needs(new));
+    changes.compare_option(subject, "needed instances", &needs(old), &needs(new));
     let targets = |service: &Service| match service.targets.as_deref() {
         None => "all".to_owned(),
         Some([]) => "none".to_owned(),

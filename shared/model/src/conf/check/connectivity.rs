@@ -103,7 +103,8 @@ fn check_settings(ctx: &mut Context<'_>) {
     let lost_after = conf.connectivity.lost_after_ms;
     if lost_after < interval.saturating_mul(2) {
         let text = sentence!(
-            "a target counts as lost after {lost_after} s, but is checked every {interval} s: one lost packet moves services",
+            "a target is considered lost after {lost_after} s, but is checked every {interval} s: one lost packet \
+             moves services",
             lost_after = lost_after / 1000,
             interval = interval / 1000
         );

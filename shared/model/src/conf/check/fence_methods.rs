@@ -202,7 +202,7 @@ fn check_addresses(ctx: &mut Context<'_>) {
                 let device = one.device;
                 let text =
                     sentence!("{agent} cannot fence {node}: fence device {device} has no address", agent, node, device);
-                let hint = "add ipaddr=\"…\" with the address of the management board or power switch";
+                let hint = "add ipaddr=\"…\" with the address of the BMC or power switch";
                 ctx.warning("fence-address-missing", ctx.document.place(one.element), text, hint);
             }
         }
@@ -267,13 +267,8 @@ fn check_nodes_have_own_targets(ctx: &mut Context<'_>) {
                     "enter the port of each node",
                 ),
                 None => (
-                    sentence!(
-                        "fencing {node} switches off {first}: both use the management board {board}",
-                        node,
-                        first,
-                        board
-                    ),
-                    "give each node a fence device with the address of its own board",
+                    sentence!("fencing {node} switches off {first}: both use the BMC {board}", node, first, board),
+                    "give each node a fence device with the address of its own BMC",
                 ),
             };
             ctx.error("fence-target-shared", ctx.document.place(one.element), text, hint);
@@ -404,7 +399,7 @@ mod tests {
         let boards = "<fencedevice name='one' agent='fence_ilo4' ipaddr='10.0.0.1' login='x'/>\
             <fencedevice name='two' agent='fence_ipmilan' ip='10.0.0.1' login='y' lanplus='1'/>\
             <fencedevice name='three' agent='fence_ipmilan' ip='10.0.0.3'/>";
-        let told = ["Error: fencing b switches off a: both use the management board 10.0.0.1"];
+        let told = ["Error: fencing b switches off a: both use the BMC 10.0.0.1"];
         assert_eq!(said(boards, &method("<device name='one'/>"), &method("<device name='two'/>")), told);
         // A management board controls one machine, regardless of the port.
         let ports = [1, 2].map(|port| method(&format!("<device name='one' port='{port}'/>")));

@@ -118,14 +118,17 @@ impl FileSet {
     /// Why a service cannot declare these paths.
     pub fn objection(&self, conf: &Conf, service: &ServiceName) -> Option<Sentence> {
         if self.paths.len() + self.except.len() > PATHS_MAX {
-            return Some(sentence!("a service can name at most {count} paths", count = PATHS_MAX));
+            return Some(sentence!("a service can have at most {count} synchronized paths", count = PATHS_MAX));
         }
         if !self.is_empty() && conf.service(service).is_some_and(|own| own.copies || own.database.is_some()) {
-            return Some(sentence!("{name} runs on several nodes, so no files can follow it", name = service.bare()));
+            return Some(sentence!(
+                "{name} runs on several nodes, so its files cannot be synchronized",
+                name = service.bare()
+            ));
         }
         let is_outside = |path: &&String| path.contains('/') && !self.paths.iter().any(|root| is_within(path, root));
         let stray = self.except.iter().find(is_outside).filter(|_| !self.is_empty());
-        let stray = stray.map(|path| sentence!("the exception {path} is in none of the paths", path));
+        let stray = stray.map(|path| sentence!("the exception {path} is outside the synchronized paths", path));
         self.paths.iter().find_map(|path| objection(conf, service, path)).or(stray)
     }
 }

@@ -36,8 +36,12 @@ fn start_with_tools(shop: Shop<'_>) -> Result<()> {
 fn only_what_ran_is_started_and_plain_compose_gets_all_volumes_back() -> Result<()> {
     tell(|_, shop| {
         start_with_tools(shop)?;
-        let review =
-            ["(needed=): web\n", "file says: worker", "have ended: certbot", "do not run now: backup, restore"];
+        let review = [
+            "(needed=): web\n",
+            "file specifies: worker",
+            "only after an update: certbot",
+            "are not running now: backup, restore",
+        ];
         expect_texts(&shop.sh(1, &add_app(""))?, &review)?;
         order(shop, ADDRESS, 1)?;
         relocate(shop, 2)?;
@@ -97,7 +101,7 @@ fn volume_that_was_created_anew_is_served_and_the_former_one_is_kept() -> Result
         order(shop, ADDRESS, 3)?;
         expect_orders(shop, ADDRESS, "2 3")?;
         ensure!(compose(shop, 1, "run --rm -T worker ls /uploads")? == "2\n3\n", "a job sees other data");
-        shop.shows(2, PROBLEMS, "its former data is in /srv/shop.cluster/shop/replaced/shop_uploads.1")?;
+        shop.shows(2, PROBLEMS, "its previous data is in /srv/shop.cluster/shop/replaced/shop_uploads.1")?;
 
         // No container is left, and no check comes before the move.
         frozen(1, "docker compose down -v; docker compose up -d")?;

@@ -145,7 +145,7 @@ fn store_is_used_only_if_all_nodes_share_it() -> Result<()> {
         expect_texts(&shop.sh(1, &add_app("2>&1"))?, &[EXPOSED, "as store=PATH", "worker mounts all of /srv/shop"])?;
         let containers = shop.sh(1, &format!("ln -s {DIRECTORY}/data /mnt/volumes/link; docker ps -q"))?;
         for (words, text) in [
-            ("", "The nodes share no folder beside /srv/shop"),
+            ("", "The nodes have no shared folder next to /srv/shop"),
             ("store=/srv/other", "/srv/other is not the same folder on all nodes"),
             ("store=/srv/shop/volumes", "neither in the directory nor above it"),
             ("store=/mnt/volumes/link/new", "neither in the directory nor above it"),

@@ -40,10 +40,10 @@ pub(super) const CLUSTER: Topic = Topic {
             .examples(&["ccs -h node1 --stop --nodisable"]),
         long_value("backupcluster", "FILE", CompletionSource::File, "save all that fresh nodes need in one archive")
             .about(
-                "The archive has cluster.conf, the keys, the secrets, the certificate of the witness, and the files \
-                 that follow services. It is not encrypted, and only its owner can read it. If FILE is a folder, \
-                 the archive gets a name with the time. The cluster must have quorum. The command lists the data \
-                 that the archive cannot bring back.",
+                "The archive has cluster.conf, the keys, the secrets, the certificate of the witness, and the \
+                 synchronized files. It is not encrypted, and only its owner can read it. If FILE is a folder, the \
+                 archive gets a name with the time. The cluster must have quorum. The command lists the data that the \
+                 archive cannot bring back.",
             )
             .examples(&["/mnt/backup/prod.tar.gz"]),
         long_value("rebuildcluster", "FILE", CompletionSource::File, "create the cluster again from its archive")
@@ -57,7 +57,7 @@ pub(super) const CLUSTER: Topic = Topic {
             .examples(&["prod.tar.gz --dry-run", "prod.tar.gz"]),
         long("lsmanagers", "list each luci and ccs that is paired with the nodes"),
         long_value("revokemanager", "FINGERPRINT", NOTHING, "end the access of a lost luci or ccs")
-            .about("Its connections close. A node that is off follows when it joins. It names the secrets to replace.")
+            .about("Its connections close. A node that is off follows when it joins. It lists the secrets to replace.")
             .examples(&["3f9c2a71b0de"]),
         long_value(
             "destroycluster",
@@ -91,7 +91,7 @@ pub(super) const NODES: Topic = Topic {
             .about(
                 "It also leaves its failover domains. A running cluster refuses this while the node is a member or \
                  waits to be fenced: first stop the node, fence it, or run fence_ack_manual. It also refuses to \
-                 remove the only copy of a database until you have accepted the loss.",
+                 remove the only instance of a database until you have accepted the loss.",
             )
             .examples(&["node2"]),
         long_value("addalt", "NODE", NODE, "add a second address to a node")
@@ -192,8 +192,8 @@ pub(super) const MIGRATION: Topic = Topic {
     name: "migration",
     title: "Come from Pacemaker, keepalived or Heartbeat",
     about: "An import prints what becomes of each line, and what you should decide. With -f, it also creates that \
-            file, which must not exist. After an error nothing is created; with -i, services that lack something \
-            are created but do not start. OLD=NEW renames a node, and the report names a KEY=ANSWER for each open \
+            file, which must not exist. After an error nothing is created; with -i, incomplete services are \
+            created but do not start. OLD=NEW renames a node, and the report shows a KEY=ANSWER for each open \
             question. With without-fencing=yes, the services without shared data fail over without fencing.",
     options: &[
         long_value(

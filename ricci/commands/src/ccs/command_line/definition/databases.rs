@@ -6,12 +6,12 @@ use crate::command_line::definition::{Key, Keys, key, long_value};
 pub(super) const DATABASES: Topic = Topic {
     name: "databases",
     title: "Replicated databases",
-    about: "Each node has a copy on its local disk. Install the server on every node first.",
+    about: "Each node has an instance on its local disk. Install the server on every node first.",
     options: &[
         long_value("adddatabase", "NAME", NOTHING, "check the nodes, and add a replicated database")
             .then("OPTIONS")
             .about(
-                "Install the server on every node first. The command makes the copies, prints the login, and waits \
+                "Install the server on every node first. The command creates replicas, prints the login, and waits \
                  until a client gets an answer. It needs address, or probe_port and clients. Redis and Valkey take \
                  no clients and are always asynchronous, so a failover can lose their last writes.",
             )
@@ -23,7 +23,7 @@ pub(super) const DATABASES: Topic = Topic {
             .examples(&["db mode=strict"]),
         long_value("setparameter", "SERVICE", SERVICE, "list or change the server settings of a database")
             .then("[OPTIONS]")
-            .about("They apply to all copies. An empty value removes a setting.")
+            .about("They apply to all instances. An empty value removes a setting.")
             .examples(&["db work_mem=64MB"]),
         long_value("setpassword", "SERVICE", SERVICE, "save the new password of the user of a database")
             .about("For PostgreSQL, change it in the server first. ccs asks for it, or reads it from its input.")
@@ -33,14 +33,14 @@ pub(super) const DATABASES: Topic = Topic {
             .then("RULES")
             .about("Each argument has one or more lines of pg_hba.conf. An empty argument removes all rules.")
             .examples(&["db 'host shop shop 192.0.2.0/24 scram-sha-256'"]),
-        long_value("restartdatabase", "SERVICE", SERVICE, "restart the copies of a database one by one")
+        long_value("restartdatabase", "SERVICE", SERVICE, "restart the instances of a database one by one")
             .about("The primary comes last.")
             .examples(&["db"]),
-        long_value("addcopy", "SERVICE", SERVICE, "give a node a copy of a database")
+        long_value("addcopy", "SERVICE", SERVICE, "give a node a replica of a database")
             .then("NODE [OPTIONS]")
             .keys(Keys::Only(&[ADDCOPY]))
             .examples(&["db node3"]),
-        long_value("rmcopy", "SERVICE", SERVICE, "remove the copy of a database on a node")
+        long_value("rmcopy", "SERVICE", SERVICE, "remove the replica of a database on a node")
             .then("NODE")
             .about("Its data folder stays.")
             .examples(&["ccs -h node1 --rmcopy db node3"]),
@@ -52,7 +52,7 @@ pub(super) const DATABASES: Topic = Topic {
 
 pub(super) const BACKUPS: Topic = Topic {
     name: "backups",
-    title: "Backups of PostgreSQL",
+    title: "PostgreSQL backups",
     about: "Install pgbackrest on every node. A database can then be restored to any second.",
     options: &[
         long_value("setbackup", "SERVICE", SERVICE, "set up or change the backups of a database")
@@ -84,7 +84,7 @@ pub(super) const BACKUPS: Topic = Topic {
         long_value("restoredatabase", "SERVICE", SERVICE, "restore a database to a point in time")
             .then("OPTIONS")
             .about(
-                "It replaces the data of all copies, so later commits are gone; the present data is renamed and \
+                "It replaces the data of all instances, so later commits are lost; the current data is renamed and \
                  kept. For one table, see --testrestore. On fresh nodes, also name the repository.",
             )
             .keys(Keys::Only(&[RESTORE, REPOSITORY]))
@@ -98,7 +98,7 @@ const REPOSITORY: &[Key] = &[
     key("repository", "PLACE", "A /FOLDER that all nodes share, ssh://USER@HOST/FOLDER or s3://BUCKET/FOLDER."),
     key("schedule", "WHEN", "Also 'weekly sunday 02:00', hourly or 'every 6h'.").by_default("'daily 02:00'"),
     key("keep", "TIME", "How far back a restore must be possible.").by_default("14d"),
-    key("test", "weekly|off", "Whether a standby tests restores.").by_default("weekly for new backups"),
+    key("test", "weekly|off", "Whether a replica tests restores.").by_default("weekly for new backups"),
     key("encrypt", "yes|no", "Encrypt a new repository. No restore works without the passphrase.").by_default("no"),
     key("passphrase", "TEXT", "Keep it outside of the cluster.").by_default("ccs asks"),
     key("replace_archive_command", "yes|no", "Replace an existing archive_command.").by_default("no"),
@@ -111,7 +111,7 @@ const REPOSITORY: &[Key] = &[
 
 const RESTORE: &[Key] = &[
     key("time", "TIME", "Such as '2026-11-21 03:00:15', an age such as 10m, or latest. Optional for a test."),
-    key("node", "NODE", "The node that restores.").by_default("the primary; for a test, a standby"),
+    key("node", "NODE", "The node that restores.").by_default("the primary; for a test, a replica"),
     key("clone", "yes|no", "Only read the repository of another cluster.").by_default("no"),
     key("stay", "TIME", "Only for a test: keep the data readable for this time, such as 2h."),
 ];
@@ -121,17 +121,17 @@ const ADDDATABASE: &[Key] = &[
     key("address", "ADDRESS/PREFIX", "An unused address for clients, which moves with the primary."),
     PROBE_PORT,
     key("clients", "NETWORK,...", "They may log in with a password.").by_default("the network of the address"),
-    key("nodes", "NODE,...", "They get a copy.").by_default("all"),
+    key("nodes", "NODE,...", "Each gets an instance.").by_default("all"),
     key("source", "NODE", "It supplies the data.").by_default("the only node that has any"),
-    key("read_address", "ADDRESS/PREFIX", "A second address, on a standby."),
-    key("mode", "sync|strict|async", "Commits wait for a standby if there is one, always, or never.")
+    key("read_address", "ADDRESS/PREFIX", "A second floating IP, on a replica."),
+    key("mode", "sync|strict|async", "Commits wait for a replica if there is one, always, or never.")
         .by_default("sync"),
     key("replace", "NODE,...", "Other data on these nodes may be renamed."),
 ];
 
 const SETDATABASE: &[Key] = &[
     key("clients", "NETWORK,...", "They may log in with a password."),
-    key("mode", "sync|strict|async", "Commits wait for a standby if there is one, always, or never."),
+    key("mode", "sync|strict|async", "Commits wait for a replica if there is one, always, or never."),
 ];
 
 const ADDCOPY: &[Key] = &[key("replace", "NODE", "Other data on that node may be renamed.")];

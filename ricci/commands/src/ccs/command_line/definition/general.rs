@@ -43,8 +43,8 @@ pub(super) const OPTIONS: Topic = Topic {
         value('o', "FORMAT", CompletionSource::Words(&["text", "json"]), "output format")
             .about(
                 "With json, standard output is one object. It has ok, the error if ok is false, and the text as \
-                 output. A list adds items, a review findings and changes, and a task adds task with its ID and its \
-                 steps. Progress goes to standard error.",
+                 output. A list adds items, a preview adds findings and changes, and a task adds task with its ID and \
+                 its steps. Progress goes to standard error.",
             )
             .examples(&["ccs --lsservices -o json"]),
         long("usealt", "connect to nodes by their second address").about("Use it when the first network is down."),

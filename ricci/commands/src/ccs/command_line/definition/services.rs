@@ -25,15 +25,15 @@ pub(super) const SERVICES: Topic = Topic {
             ]),
         long("lsservers", "list the servers that run on the nodes and belong to no service")
             .about("It shows their units, ports and data folders. --addfromtemplate protects one."),
-        long_value("syncfiles", "SERVICE", SERVICE, "have the settings of a service follow it to all nodes")
+        long_value("syncfiles", "SERVICE", SERVICE, "have the settings of a service synchronized to all nodes")
             .then("[OPTIONS]")
             .about(
-                "All nodes get the files of one, and keep what is replaced. From then on, changes on the owner reach \
-                 the standbys by themselves. No server is reloaded.",
+                "The files of one node are copied to all others, which keep the replaced files as a version. From then \
+                 on, changes on the owner reach the failover nodes automatically. No server is reloaded.",
             )
             .keys(Keys::Only(&[SYNCFILES]))
             .examples(&["web", "web paths=proposed,/etc/letsencrypt from=node1", "web version=3"]),
-        long_value("lsfiles", "SERVICE", SERVICE, "list the files that follow a service, and their versions")
+        long_value("lsfiles", "SERVICE", SERVICE, "list the synchronized files of a service, and their versions")
             .examples(&["web"]),
         long("lsservices", "list resources and services"),
         long("lsserviceopts", "list service types, or the options of a type").then("[TYPE]").examples(&["vm"]),
@@ -183,9 +183,9 @@ const ADDFROMTEMPLATE: &[Key] = &[
         .by_default("the gateway of the nodes"),
     key("domain", "DOMAIN", "The failover domain.").by_default("all nodes"),
     key("unit", "UNIT", "Required for systemd. For a server, it selects one of several instances."),
-    key("units", "UNIT,...", "Further units that run with the server, such as PHP-FPM or a timer."),
-    key("files", "PATH,...", "Files that follow the service; proposed stands for the server's.").by_default("none"),
-    key("files_from", "NODE", "Its files count. Required if the nodes have different settings."),
+    key("units", "UNIT,...", "Additional units that run with the server, such as PHP-FPM or a timer."),
+    key("files", "PATH,...", "Files to synchronize; proposed selects the server's.").by_default("none"),
+    key("files_from", "NODE", "Use its files. Required if the nodes have different settings."),
     key("file", "PATH", "Required for script: the init script."),
     key("port", "PORT", "For systemd and script: the TCP port of the client check.")
         .by_default("a port of the running server"),
@@ -202,9 +202,9 @@ const SYNCFILES: &[Key] = &[
     key("paths", "PATH,...", "Files and folders. proposed stands for the server's; none ends the copying.")
         .by_default("as declared, or else proposed"),
     key("except", "PATH,...", "Paths or names that stay on each node, or none.").by_default("as declared"),
-    key("from", "NODE", "Its files count. Required if the nodes have different settings.").by_default("the owner"),
-    key("version", "ID", "Bring back this version; see --lsfiles."),
-    key("also", "PATH,...", "Copy these although they name a node."),
+    key("from", "NODE", "Use its files. Required if the nodes have different settings.").by_default("the owner"),
+    key("version", "ID", "Restore this version; see --lsfiles."),
+    key("also", "PATH,...", "Synchronize these even though they contain a node name."),
 ];
 
 const STORE: Key = key("store", "DIR", "With shared data: a folder for the volumes that all nodes mount.")

@@ -75,14 +75,17 @@ const ADDFOLDER: &[Key] = &[
     key("mountpoint", "DIR", "The folder.").required(),
     key("size", "SIZE", "Such as 500M or 20G.").required(),
     key("service", "SERVICE", "It uses the folder.").by_default("the one with the name of the folder"),
-    key("nodes", "NODE,...", "The two that get a copy.").by_default("those that can run the service"),
+    key("nodes", "NODE,...", "The two nodes that get a replica.").by_default("those that can run the service"),
     key("source", "NODE", "Its files are copied.").by_default("the owner, else the node with the most files"),
     SPACE,
     key("erase", "DISK,...", "Erase these disks although they contain data."),
 ];
 
-const RMFOLDER: &[Key] =
-    &[key("discard", "NAME", "Repeat the name to delete a folder that no service uses, without a copy.")];
+const RMFOLDER: &[Key] = &[key(
+    "discard",
+    "NAME",
+    "Repeat the name to delete a folder that no service uses, without copying its files first.",
+)];
 
 const ADDDRBD: &[Key] = &[
     key("disks", "NODE/DISK,...", "Two local disks from --lsstorage.").required(),

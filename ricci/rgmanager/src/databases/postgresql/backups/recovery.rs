@@ -344,7 +344,7 @@ impl<'a> Recovery<'a> {
     pub(super) fn hole(&self, archive: &Archive) -> Option<String> {
         let line = Some(archive.head()).filter(|line| self.target_us.is_none() && line.has_hole(&[]))?;
         let name = line.file_at(line.end_after(line.backups().last()?));
-        Some(format!("the archive has a hole: {name} is missing or damaged, so later commits are left out"))
+        Some(format!("the WAL archive has a gap: {name} is missing or damaged, so later commits are left out"))
     }
 
     /// In place, the present values of `ALTER SYSTEM` stay. A clone must not use an archive that its original once had.

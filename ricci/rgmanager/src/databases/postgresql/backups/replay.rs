@@ -28,7 +28,8 @@ use crate::databases::{DriverResult, folder, tablespaces};
 
 const QUERY_WAIT: Duration = Duration::from_secs(600);
 
-pub(super) const ENDS_EARLY: &str = "the archive has no commit after that time, so it may lack some before it";
+pub(super) const ENDS_EARLY: &str =
+    "the archive has no commit after that time, so some earlier commits may be missing too";
 
 const FIXED: &str = "listen_addresses = ''\nhot_standby = off\nautovacuum = off\nmax_worker_processes = 0\n\
     max_logical_replication_workers = 0\nmax_wal_senders = 0\nmax_connections = 100\nwal_log_hints = on\n\
@@ -208,7 +209,7 @@ impl Recovery<'_> {
 
     /// Returns when the server has stopped again.
     pub(super) async fn replay(&self, files: &Files, pauses: bool) -> DriverResult<ReplayReport> {
-        (self.progress)(sentence!("replaying the log"));
+        (self.progress)(sentence!("replaying the WAL"));
         self.configure(files).await?;
         let covers = self.covers(files)?;
         let mut before = ["unshare", "--mount", "sh", "-c", COVER, "sh"].map(str::to_owned).to_vec();

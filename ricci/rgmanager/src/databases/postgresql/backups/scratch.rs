@@ -118,7 +118,7 @@ impl Files {
         let Some(room) = data.ancestors().find_map(folder::room) else { return Ok(()) };
         let reserve = match purpose {
             ScratchPurpose::Restore => RESERVE_BYTES / 2,
-            _ if beside(&data, "new").exists() => return Err("this node needs its room for a new copy".into()),
+            _ if beside(&data, "new").exists() => return Err("this node needs the disk space for a new replica".into()),
             ScratchPurpose::WeeklyTest => disk::low_bytes(room.total).max(RESERVE_BYTES),
             ScratchPurpose::Test | ScratchPurpose::Open => RESERVE_BYTES,
         };

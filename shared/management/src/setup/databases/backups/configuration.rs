@@ -59,8 +59,9 @@ impl Configuration {
         let names = self.omitted.join(", ");
         let networks = self.clients.join(", ");
         let texts = [
-            (!names.is_empty())
-                .then(|| sentence!("The repository lacks settings that may contain a password: {names}", names)),
+            (!names.is_empty()).then(|| {
+                sentence!("The repository does not store settings that may contain a password: {names}", names)
+            }),
             (!networks.is_empty())
                 .then(|| sentence!("The former database had other client networks: {networks}", networks)),
         ];

@@ -87,7 +87,7 @@ pub struct Setup {
 pub fn find<'a>(conf: &'a Conf, name: &ServiceName) -> Result<(&'a Service, &'a Database), Invalid> {
     let (service, database, _) = edits::find(conf, name)?;
     if database.kind != DatabaseKind::Postgresql {
-        return Err(invalid("name", sentence!("the cluster makes backups only of PostgreSQL")));
+        return Err(invalid("name", sentence!("the cluster can back up only PostgreSQL databases")));
     }
     Ok((service, database))
 }
@@ -205,7 +205,7 @@ impl RestoreEntries {
         let name = service.name.bare();
         match conf.copy_nodes(service).any(|one| one.name == node) {
             true => Ok(Some(node)),
-            false => Err(invalid("node", sentence!("{node} has no copy of {name}", node, name))),
+            false => Err(invalid("node", sentence!("{node} has no instance of {name}", node, name))),
         }
     }
 }

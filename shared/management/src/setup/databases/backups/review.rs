@@ -137,15 +137,16 @@ fn check_archive(database: &Database, setup: &Setup, reports: &[RepositoryReport
     let has_other =
         is_set("archive_command") || is_set("archive_library") || answers(reports).any(|it| it.1.has_other_archiver);
     let mut changes =
-        vec![sentence!("Archive the log of the primary in {repository}", repository = setup.repository())];
-    changes.extend(has_other.then(|| sentence!("Replace the present archive_command; its archive ends here")));
+        vec![sentence!("Archive the WAL of the primary in {repository}", repository = setup.repository())];
+    changes
+        .extend(has_other.then(|| sentence!("Replace the current archive_command; its archive receives no more WAL")));
     changes.extend(database.backup().map(|earlier| {
         sentence!("Leave the earlier backups in {repository}", repository = earlier.repository.to_string())
     }));
     let finding = (has_other && !setup.replaces_archiver).then(|| {
         error(
             sentence!("{name} already has an archive_command", name = database.name),
-            sentence!("If that archive may end, confirm it with replace_archive_command=yes."),
+            sentence!("If you no longer need that archive, confirm with replace_archive_command=yes."),
         )
     });
     (finding, changes)
@@ -156,16 +157,20 @@ fn check_confinement(reports: &[RepositoryReport]) -> impl Iterator<Item = Findi
     let confined = answers(reports).filter(|(_, facts)| facts.is_confined).map(|(node, _)| (node, ()));
     grouped(confined).into_iter().map(|((), nodes)| {
         warning(
-            sentence!("SELinux on {nodes} may keep PostgreSQL from archiving its log, which then fills the disk", nodes),
             sentence!(
-                "The standard policy allows neither S3, NFS nor /mnt, and SSH only with the boolean postgresql_can_rsync. Extend it first."
+                "SELinux on {nodes} may keep PostgreSQL from archiving its WAL, which then fills the disk",
+                nodes
+            ),
+            sentence!(
+                "The standard policy allows neither S3, NFS nor /mnt, and SSH only with the boolean \
+                 postgresql_can_rsync. Extend it first."
             ),
         )
     })
 }
 
 fn expiry(days: u32) -> Sentence {
-    sentence!("Delete backups that a restore of the last {days} days does not need", days)
+    sentence!("Delete backups that are not needed to restore the last {days} days", days)
 }
 
 /// Checks new or changed backups. `reports` has all nodes with a copy, the primary first. `rival`: another cluster
@@ -200,13 +205,14 @@ pub fn review_setup(
         ));
     }
     if database.backup().is_none() {
-        changes.push(sentence!("Restart the copies one by one if they do not archive yet; clients must connect again"));
+        changes
+            .push(sentence!("Restart the instances one by one if they do not archive yet; clients must connect again"));
     }
     if let Ok(Some(Backup { schedule, keep_days: days, tests_weekly, .. })) = Backup::read(&setup.attributes) {
         changes.push(sentence!("Make a backup on this schedule: {schedule}", schedule = schedule.to_string()));
         changes.push(expiry(days));
         if tests_weekly == Some(true) {
-            changes.push(sentence!("Test a restore on a standby every week, which reads the whole repository"));
+            changes.push(sentence!("Test a restore on a replica every week, which reads the whole repository"));
         }
     }
     sorted(findings, changes)
@@ -244,7 +250,7 @@ fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
     let until = ends.find(|&until| target.0 / 1000 == until.0 / 1000 && target <= until && ends_at_hole(until))?;
     let time = state_text::exact_time(until.plus_ms(1).0.saturating_mul(1000));
     Some(warning(
-        sentence!("The last commit before the hole in the archive is later in this second"),
+        sentence!("The last commit before the gap in the archive is later in this second"),
         sentence!("To include it, enter {time}.", time),
     ))
 }
@@ -252,8 +258,8 @@ fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
 fn hole_warning(restoring: RestoreContext<'_>, catalog: &Catalog) -> Finding {
     let name = &restoring.database.name;
     let periods = state_text::periods(&catalog.periods);
-    let remedy = sentence!("The commits after the hole are left out. These times can be restored: {periods}.", periods);
-    warning(sentence!("The archive of {name} has a hole", name), remedy)
+    let remedy = sentence!("The commits after the gap are left out. These times can be restored: {periods}.", periods);
+    warning(sentence!("The WAL archive of {name} has a gap", name), remedy)
 }
 
 /// What the repository has, but a restore does not reach.
@@ -274,12 +280,16 @@ fn of_configuration(restoring: RestoreContext<'_>, reports: &[RepositoryReport])
         Some(added) => (added.findings().collect(), added.changes().collect()),
         None if setup.is_repository_of(database) => Default::default(),
         None => {
-            let text = sentence!("The repository lacks the settings and access rules of the former database");
+            let text =
+                sentence!("The repository does not contain the settings and access rules of the former database");
             (vec![warning(text, sentence!("If you need them, set them before the restore."))], Vec::new())
         }
     };
     if restoring.options.is_clone {
-        changes.push(sentence!("Only read {repository}; the clone has no backups", repository = setup.repository()));
+        changes.push(sentence!(
+            "Use {repository} read-only. The clone will not be backed up",
+            repository = setup.repository()
+        ));
         findings.extend(database.backup().map(|_| {
             let text = sentence!("A clone cannot continue the backups of {name}", name = database.name);
             error(text, sentence!("Turn them off first: ccs --rmbackup {name}", name = database.name))
@@ -312,8 +322,13 @@ fn of_catalog(restoring: RestoreContext<'_>, reports: &[RepositoryReport], own: 
     for (place, (node, facts)) in answers(reports).enumerate().filter(|(_, (_, facts))| facts.free_bytes < needed) {
         let size = size_text(needed);
         let free = size_text(facts.free_bytes);
-        let text = sentence!("{node} needs {size} beside its present data, but has only {free} free", node, size, free);
-        let remedy = sentence!("Free space there. Without it, the node gets no restored copy.");
+        let text = sentence!(
+            "{node} needs {size} in addition to its current data, but has only {free} free",
+            node,
+            size,
+            free
+        );
+        let remedy = sentence!("Free space there. Without it, the node gets no restored replica.");
         findings.push(if place == 0 { error(text, remedy) } else { warning(text, remedy) });
     }
     if let Some(rival) = restoring.rival {
@@ -358,9 +373,9 @@ pub fn review_restore(restoring: RestoreContext<'_>, reports: &[RepositoryReport
             let (found, configured) = of_configuration(restoring, reports);
             findings.extend(found);
             changes.extend([
-                sentence!("Stop {name} and start it with the restored data, which lacks all later commits", name),
-                sentence!("Keep the present data of each node in {directory}.before-restore", directory),
-                sentence!("Make new copies on the other nodes"),
+                sentence!("Stop {name} and start it with the restored data, without any later commits", name),
+                sentence!("Keep the current data of each node in {directory}.before-restore", directory),
+                sentence!("Create new replicas on the other nodes"),
             ]);
             changes.extend(configured);
         }
@@ -368,7 +383,7 @@ pub fn review_restore(restoring: RestoreContext<'_>, reports: &[RepositoryReport
     for (_, nodes) in grouped(absent.iter().filter(|_| !is_test).map(|node| (node, ()))) {
         findings.push(warning(
             sentence!("Not in service: {nodes}", nodes),
-            sentence!("Such a node gets a new copy when it returns. Its present data is never promoted."),
+            sentence!("Such a node gets a new replica when it returns. Its current data is never promoted."),
         ));
     }
     RestoreReview { review: sorted(findings, changes), target: target_us.map(|at_us| Time(at_us / 1000)), periods }

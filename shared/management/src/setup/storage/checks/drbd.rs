@@ -117,7 +117,7 @@ fn check_domain(new: &NewDrbd, conf: &Conf) -> Option<Finding> {
     (new.disks.len() == 2).then(|| {
         error(
             Some(node),
-            sentence!("{service} can run on {node}, which gets no copy of the data", service, node),
+            sentence!("{service} can run on {node}, which gets no replica of the data", service, node),
             sentence!("Give the service a restricted failover domain with only the two nodes."),
         )
     })

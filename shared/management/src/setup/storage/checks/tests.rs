@@ -331,7 +331,7 @@ fn each_condition_for_drbd_has_a_finding() {
         assert_eq!(texts(&plan, &nodes), [expected]);
     }
     let findings = check(&plan, &nodes_with_local_disks(), &conf::load(&with_third_node(CONF)).conf.unwrap());
-    assert_eq!(findings[0].text.to_string(), "service:web can run on node3, which gets no copy of the data");
+    assert_eq!(findings[0].text.to_string(), "service:web can run on node3, which gets no replica of the data");
 }
 
 #[test]

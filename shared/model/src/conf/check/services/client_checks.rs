@@ -43,7 +43,7 @@ fn check_services(ctx: &mut Context<'_>) {
         let mut elements: Vec<ElementId> = document.children_named(element, ELEMENT).collect();
         if let Some(one) = elements.get(CHECKS_MAX) {
             let text = sentence!("a service can have at most {max} client checks", max = CHECKS_MAX);
-            ctx.error(RULE, document.place(*one), text, "remove checks that test the same server");
+            ctx.error(RULE, document.place(*one), text, "remove client checks that test the same server");
         }
         elements.retain(|check| check_type(ctx, *check));
         if elements.is_empty() {
@@ -55,7 +55,12 @@ fn check_services(ctx: &mut Context<'_>) {
         for (element, check) in elements.into_iter().zip(&service.checks) {
             if service.copies {
                 let text = sentence!("a service with copies=\"all\" cannot have client checks");
-                ctx.error(RULE, document.place(element), text, "add the check to a service that has an owner");
+                ctx.error(
+                    RULE,
+                    document.place(element),
+                    text,
+                    "add the client check to a service that runs on one node",
+                );
                 continue;
             }
             check_needs(ctx, element, check);

@@ -72,7 +72,7 @@ fn check_needs(ctx: &mut Context<'_>) {
         let is_database = |needed: &&ServiceName| conf.services_with_database().contains(*needed);
         for needed in service.needs.iter().filter(is_database).filter(|_| service.copies) {
             let text = sentence!(
-                "{name} runs on every node, so needs cannot name the database {needed}",
+                "{name} runs on every node, so needs cannot refer to the database {needed}",
                 name = service.name,
                 needed
             );

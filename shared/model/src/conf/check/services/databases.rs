@@ -153,10 +153,13 @@ fn check_backup(ctx: &mut Context<'_>, database: ElementId) {
     let (name, hint) = match (Backup::read(&document.attributes(database).iter().cloned().collect()), taken) {
         (Ok(None), _) => return,
         _ if kind != Some(DatabaseKind::Postgresql) => {
-            (backups::REPOSITORY.to_owned(), sentence!("the cluster makes backups only of PostgreSQL"))
+            (backups::REPOSITORY.to_owned(), sentence!("the cluster can back up only PostgreSQL databases"))
         }
         (Err(fault), _) => (format!("{}{}", backups::PREFIX, fault.field), fault.hint),
-        (Ok(_), Some(name)) => (name.to_owned(), sentence!("the backups set it; remove the setting or the backups")),
+        (Ok(_), Some(name)) => (
+            name.to_owned(),
+            sentence!("the backup configuration controls this setting; remove the setting, or turn off backups"),
+        ),
         (Ok(_), None) => return,
     };
     ctx.error(RULE, document.place(database), sentence!("{name} is not valid for backups", name), hint);

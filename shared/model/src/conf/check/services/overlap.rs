@@ -52,7 +52,7 @@ fn check_always_ready(ctx: &mut Context<'_>) {
         let Some(service) = conf.service(&located.service) else { continue };
         if let Some(parent) = parent.filter(|parent| parent.isolation.overlaps && !parent.isolation.always_ready) {
             let text = sentence!(
-                "{name} is not always ready, because it needs {parent}, which is not",
+                "{name} cannot be kept running on all nodes, because it needs {parent}, which is not",
                 name,
                 parent = parent.name
             );
@@ -64,14 +64,14 @@ fn check_always_ready(ctx: &mut Context<'_>) {
             );
         } else if !shares_nodes(conf, service) {
             let text = sentence!(
-                "{name} is not always ready, because {service} cannot run beside every service",
+                "{name} cannot be kept running on all nodes, because {service} cannot share a node with every service",
                 name,
                 service = service.name
             );
             ctx.warning("always-ignored", place, text, "set __overlap to move");
         } else if is_only_ready(service) && !service.copies {
             let text = sentence!(
-                "{name} is not always ready, because {service} has no resource that moves",
+                "{name} cannot be kept running on all nodes, because {service} has no resource that moves",
                 name,
                 service = service.name
             );
@@ -97,7 +97,7 @@ mod tests {
         let (address, web) = ("<ip address='10.0.0.1'/>", "<script name='web' file='/w' __overlap='always'/>");
         assert_eq!(texts("", &format!("{address}{web}")), Vec::<String>::new());
         let exclusive = texts("exclusive='1'", &format!("{address}{web}"));
-        assert!(exclusive[0].ends_with("because service:web cannot run beside every service"), "{exclusive:?}");
+        assert!(exclusive[0].ends_with("because service:web cannot share a node with every service"), "{exclusive:?}");
         let alone = texts("", web);
         assert!(alone[0].ends_with("because service:web has no resource that moves"), "{alone:?}");
         let inside = texts("", &format!("{address}<script name='a' file='/a' __overlap='move'>{web}</script>"));

@@ -41,7 +41,7 @@ fn check_replicated(ctx: &mut Context<'_>) {
         let longest = AttributeChange { scope: Scope::Cluster, name: ban_name(instance), value: None };
         let named_by = if resource.attributes.contains_key(INSTANCE) { INSTANCE } else { "name" };
         if longest.check().is_err() || instance.contains(':') {
-            let text = sentence!("the agent cannot name its attributes after {name}", name);
+            let text = sentence!("the agent cannot use {name} in the names of its attributes", name);
             ctx.error("name-invalid", place(named_by), text, "use letters, digits, \"-\", \"_\" and \".\"");
         } else if let Some(other) = first_users.insert(instance, service) {
             let text = sentence!("{other} already has a promotable resource with the name {instance}", other, instance);
@@ -76,7 +76,7 @@ mod tests {
         for (services, error) in [
             (service("a", "", &all), "replicated:db has several primaries, but service:a has one owner"),
             (service("a", "copies='all'", db), "replicated:db has one primary, but service:a runs on every node"),
-            (service("a", "", "name='my db' agent='pgsql'"), "the agent cannot name its attributes"),
+            (service("a", "", "name='my db' agent='pgsql'"), "in the names of its attributes"),
             (service("a", "", "name='db' agent='ocf:../a:b'"), "agent=\"ocf:../a:b\" of replicated:db is not valid"),
             (
                 service("a", "", db) + &service("b", "", "name='x' agent='redis' __instance='db'"),
