@@ -50,13 +50,13 @@ fn upgrade(db: &DatabaseCluster, program: &str) -> Result<()> {
     db.verify(writer).map(drop)
 }
 
-/// The blocks of commands in the section "Backups" of a document, as scripts for a test host.
+/// The blocks of commands in the section "Back up and restore" of a document, as scripts for a test host.
 fn recipes(document: &str) -> Vec<String> {
     let script = |block: String| {
         let block = block.replace("db_app", USER).replace("192.0.2.84", SERVICE_ADDRESS);
         format!("mkdir -p /var/backups; cd /var/backups; export REDISCLI_AUTH={PASSWORD}\n{block}")
     };
-    crate::advice::commands_of(document, "Backups").into_iter().map(script).collect()
+    crate::advice::commands_of(document, "Back up and restore").into_iter().map(script).collect()
 }
 
 /// Waits until every copy has exactly these numbers.

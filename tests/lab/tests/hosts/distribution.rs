@@ -1,4 +1,5 @@
-//! The commands of docs/guides/upgrade-debian.md with the real apt, under the writes of four clients.
+//! The commands of docs/guides/upgrade-debian.md and docs/guides/upgrade-postgresql.md with the real apt, under the
+//! writes of four clients.
 //!
 //! The story is long. With `HOLD=FILE`, its hosts stay after a failed stage and after the last one. Write the name of a
 //! stage into that file to continue there, or `end`.
@@ -70,17 +71,18 @@ fn run(db: &DatabaseCluster, host: usize, script: &str) -> Result<String> {
     run_at(db, Endpoint::Host(host), script)
 }
 
-/// A block of the page's first part. The hosts have no network.
+/// A block of the guide for Debian. The hosts have no network.
 fn debian_block(index: usize, host: usize) -> String {
     let update =
         format!("cp {ARCHIVES}/lists/*_* /var/lib/apt/lists; ln -sf {ARCHIVES}/new/*.deb /var/cache/apt/archives");
-    let block = commands_of("upgrade-debian.md", "Debian 12").remove(index);
+    let block = commands_of("upgrade-debian.md", "Upgrade the nodes").remove(index);
     block.replace("node2", &lab::host_name(host)).replace("apt update", &update)
 }
 
-/// Runs blocks of the page's second part: a host and an index for each.
+/// Runs blocks of the guide for PostgreSQL: a host and an index for each. The way back follows the upgrade.
 fn run_blocks(db: &DatabaseCluster, blocks: &[(usize, usize)]) -> Result<()> {
-    let commands = commands_of("upgrade-debian.md", "PostgreSQL 15");
+    let sections = ["Upgrade the database", "Go back"];
+    let commands = sections.map(|heading| commands_of("upgrade-postgresql.md", heading)).concat();
     blocks.iter().try_for_each(|(host, index)| run(db, *host, &commands[*index]).map(drop))
 }
 
@@ -167,7 +169,7 @@ fn reindex(db: &DatabaseCluster) -> Result<()> {
     run(db, 2, "ricci reindex db 2>&1 | grep 'clusvcadm --standby node1'")?;
     leave_node1(db)?;
     run(db, 2, &format!("{AMCHECK} -t words 2>&1 | grep 'lacks matching index tuple'"))?;
-    run(db, 2, &format!("{}\n{AMCHECK}; runuser -u postgres createdb later", debian_block(2, 2)))?;
+    run(db, 2, &format!("{}\n{AMCHECK}; runuser -u postgres createdb later", debian_block(4, 2)))?;
     ensure!(before.len() == 2 && numbers(&client(db, files)?).is_disjoint(&before), "an index was not rebuilt");
     Ok(())
 }
