@@ -17,6 +17,7 @@ pub mod cluster;
 pub mod database;
 mod evidence;
 mod fast_detection;
+pub mod guides;
 mod handle;
 mod image;
 #[doc(hidden)]

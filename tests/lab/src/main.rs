@@ -10,6 +10,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 use clap::{Parser, Subcommand};
+use lab::guides::{self, OnDifference};
 use lab::{CableFault, Endpoint, Lab, LabOptions, Nic};
 
 /// Several cluster hosts on one machine, made of namespaces. Needs root.
@@ -90,6 +91,13 @@ enum Verb {
     Wipe { host: String },
     /// Forward 127.0.0.1:PORT of the machine to ADDRESS:PORT as seen from a place, until interrupted.
     Forward { port: u16, place: String, target: SocketAddr },
+    /// Run the commands of a page in docs/guides, in a lab of its own.
+    Guide {
+        page: String,
+        /// Only check that the page and its story fit together.
+        #[arg(long)]
+        check: bool,
+    },
     /// Remove the leftovers of killed labs.
     Sweep,
 }
@@ -163,6 +171,8 @@ fn run(arguments: Arguments) -> Result<i32> {
             print(&format!("{} leads to {target} in {place}\n", forward.local()))?;
             wait_for_ever();
         }
+        Verb::Guide { page, check: true } => guides::check(&page)?,
+        Verb::Guide { page, check: false } => guides::run(&page, OnDifference::from_environment())?,
         Verb::Sweep => print(&lab::sweep()?.iter().map(|name| format!("removed {name}\n")).collect::<String>())?,
     }
     Ok(0)
