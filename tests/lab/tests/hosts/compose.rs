@@ -387,7 +387,7 @@ fn files_as_people_write_them_are_accepted_or_refused_with_the_cause() -> Result
     })
 }
 
-/// The file and the commands of docs/guides/docker-compose.md.
+/// The file and the commands of docs/guides/podman.md.
 #[test]
 fn quadlet_fails_over_and_must_not_start_at_boot() -> Result<()> {
     const FILE: &str = "/etc/containers/systemd/shop.container";

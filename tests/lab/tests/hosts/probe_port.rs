@@ -74,7 +74,7 @@ fn postgresql_behind_haproxy_loses_no_commit_in_five_failovers() {
     fresh.refuses(1, &format!("{add} probe_port=5432 clients=10.80.0.0/16"), "already in use");
     fresh.sh(1, &format!("{add} probe_port=8008 clients=10.80.0.0/16"));
     let manual = include_str!("../../../../docs/guides/probe-port.md");
-    let balancer = manual.split("```").nth(1).unwrap();
+    let balancer = manual.split("```").find_map(|block| block.strip_prefix("none\n")).unwrap();
     fresh.lab.put(ROUTER, "/srv/haproxy.cfg", balancer, 0o644).unwrap();
     fresh.sh(
         ROUTER,
