@@ -100,7 +100,7 @@ fn commands(document: &str, heading: &str) -> Vec<Vec<String>> {
 /// Runs a command with the lab's addresses, and types the answers to its questions.
 fn type_command(lab: &Lab, host: usize, command: &str) -> CommandOutput {
     let command = command
-        .replace("192.0.2.11,192.0.2.12", &format!("{},{} cipher=3", bmc_address(1), bmc_address(2)))
+        .replace("198.51.100.101,198.51.100.102", &format!("{},{} cipher=3", bmc_address(1), bmc_address(2)))
         .replace("192.0.2.80", SERVICE_ADDRESS);
     let answers = match command.split(' ').next() {
         Some("passwd") => format!("{PASSWORD} {PASSWORD}"),
@@ -150,7 +150,8 @@ fn refuse_forgeries(lab: &Lab, publisher: &Publisher) {
 fn commands_of_the_readme_lead_to_a_service_that_survives_a_power_cut() {
     let blocks = commands("README.md", "Install");
     assert_eq!(blocks, commands("README.zh-CN.md", "安装"));
-    let [build, node_from_file, node_from_release, _, on_one_node, luci_from_file, luci_from_release] = &blocks[..]
+    let [build, node_from_file, node_from_release, _, _, _, _, on_one_node, luci_from_file, luci_from_release] =
+        &blocks[..]
     else {
         panic!("{blocks:?}")
     };
@@ -205,7 +206,10 @@ fn commands_of_the_readme_lead_to_a_service_that_survives_a_power_cut() {
 #[test]
 fn four_commands_of_the_readme_survive_a_pulled_plug_without_fencing() {
     let blocks = commands("README.md", "Install");
-    let [_, on_each_node, _, on_one_node, ..] = &blocks[..] else { panic!("{blocks:?}") };
+    let [_, on_each_node, _, set_up, add_service, status_before, status_after, ..] = &blocks[..] else {
+        panic!("{blocks:?}")
+    };
+    let on_one_node = [set_up.clone(), add_service.clone()].concat();
     let on_each_node = Vec::from_iter(on_each_node.iter().filter(|command| !command.starts_with("apt ")).cloned());
     assert!(2 * on_each_node.len() + on_one_node.len() <= 4, "{blocks:?}");
 
@@ -218,7 +222,7 @@ fn four_commands_of_the_readme_survive_a_pulled_plug_without_fencing() {
         lab.put(host, "/var/www/html/index.html", format!("{}\n", host_name(host)), 0o644).unwrap();
         type_all(&lab, host, &on_each_node);
     }
-    let said = type_all(&lab, 1, on_one_node);
+    let said = type_all(&lab, 1, &on_one_node);
     assert!(said.contains(&format!("Add the gateway {gateway} ")), "{said}");
 
     let address = SERVICE_ADDRESS.parse().unwrap();
@@ -226,11 +230,19 @@ fn four_commands_of_the_readme_survive_a_pulled_plug_without_fencing() {
     let served_by = |host, since| drop(client.wait_page(since, RECOVERY, |page| page == host_name(host)).unwrap());
     let [owner] = lab.holders(address.into())[..] else { panic!("{said}") };
     served_by(owner, SystemTime::now());
+    let shows_owner = |host: usize, commands: &[String]| {
+        let status = type_all(&lab, host, commands);
+        let name = host_name(host);
+        let expected = ["service:web", name.as_str(), "started"];
+        status.lines().any(|line| line.split_whitespace().eq(expected))
+    };
+    assert!(shows_owner(owner, status_before));
     let survivor = 3 - owner;
     let began = SystemTime::now();
     // At once, because a reader of the README does not wait for anything either.
     served_by(survivor, lab.pull_plug(owner).unwrap());
     println!("{said}outage after the pulled plug: {:?}", client.outage(began));
+    wait_for("the survivor in clustat", SOON, || shows_owner(survivor, status_after).then_some(())).unwrap();
 
     // The first owner returns without disturbing the clients, and is the next standby.
     let returned = SystemTime::now();
