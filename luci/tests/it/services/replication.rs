@@ -77,7 +77,7 @@ async fn other_data_is_set_aside_only_after_its_node_is_typed_and_passwords_stay
     let task = stage.add_database(&[("a-source", "node1"), ("replace", " Node2 ")]).await;
     let done = stage.browser.get(&task).await.text();
     assert!(
-        done.contains("A client got an answer from 10.0.0.83:5432") && done.contains("up-to-date standby"),
+        done.contains("A client got an answer from 10.0.0.83:5432") && done.contains("up-to-date replica"),
         "{done}"
     );
     assert_eq!(stage.fake.change(|world| world.databases.set_aside.clone()), ["node2"]);

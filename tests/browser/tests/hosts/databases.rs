@@ -12,7 +12,7 @@ use lab::{Endpoint, LabOptions, wait_for};
 
 const ADDRESS: &str = "10.77.0.83";
 const SOON: Duration = Duration::from_secs(90);
-const UP_TO_DATE: &str = "up-to-date standby";
+const UP_TO_DATE: &str = "up-to-date replica";
 
 /// The client, with the login that the console has shown.
 struct Client<'a> {

@@ -49,7 +49,7 @@ fn story(cluster: &Cluster) -> Result<()> {
     };
     let clustat = |texts: &[&str]| see(cluster, first, "clustat", texts);
     client(84, "select v, pg_is_in_recovery() from t", "kept|t")?;
-    clustat(&["Database db (PostgreSQL): every commit is on two nodes", "node3        : up-to-date standby"])?;
+    clustat(&["Database db (PostgreSQL): every commit is on two nodes", "node3        : up-to-date replica"])?;
 
     // A commit that only node2 has, and node2 leaves.
     lab.sh_ok(first, "clusvcadm --standby node1 && clusvcadm --standby node3")?;
@@ -64,13 +64,13 @@ fn story(cluster: &Cluster) -> Result<()> {
     lab.sh_ok(Endpoint::Host(2), "systemctl start rgmanager")?;
     clustat(&["node2        : other data"])?;
     lab.sh_ok(first, "clusvcadm --discard db -m node2")?;
-    clustat(&["node2        : up-to-date standby"])?;
+    clustat(&["node2        : up-to-date replica"])?;
 
     lab.sh_ok(first, &format!("{CCS} --setparameter db work_mem=7MB no_such_setting=1"))?;
     client(84, "show work_mem", "7MB")?;
     see(cluster, first, "clustat --problems; test $? = 1", &["no_such_setting is ignored"])?;
     lab.sh_ok(first, &format!("{CCS} --setparameter db no_such_setting= && {CCS} --rmcopy db node2"))?;
-    see(cluster, first, &format!("{CCS} --addcopy db node2 replace=node2"), &["node2: up-to-date standby"])?;
+    see(cluster, first, &format!("{CCS} --addcopy db node2 replace=node2"), &["node2: up-to-date replica"])?;
     lab.sh_ok(first, &format!("{CCS} --rmdatabase db"))?;
     see(cluster, first, "! clustat | grep -E 'service:db|Database'", &[])
 }

@@ -62,7 +62,7 @@ pub fn protection(database: &DatabaseStatus) -> Sentence {
 pub fn label(role: CopyRole) -> &'static str {
     match role {
         CopyRole::Primary => "primary",
-        CopyRole::Streaming => "up-to-date standby",
+        CopyRole::Streaming => "up-to-date replica",
         CopyRole::CatchingUp => "catching up",
         CopyRole::Waiting => "not following",
         CopyRole::Starting => "starting",
