@@ -1,4 +1,5 @@
-//! The procedures of docs/guides/patch-and-reboot.md that change the identity of a node, on one cluster.
+//! The procedures of docs/guides/replace-a-node.md and docs/guides/add-or-remove-a-node.md that change the identity of
+//! a node, on one cluster.
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 

@@ -99,7 +99,7 @@ fn key_of_corosync_is_replaced_as_documented_and_a_cloned_key_is_named() -> anyh
     let cluster = &boot(2)?;
     let key = |host| sh(cluster, host, "sha256sum /etc/corosync/authkey");
     let former = key(1);
-    commands_of("patch-and-reboot.md", "A lost luci")[1].lines().for_each(|line| drop(sh(cluster, 1, line)));
+    commands_of("revoke-access.md", "Replace the cluster key")[0].lines().for_each(|line| drop(sh(cluster, 1, line)));
     cluster.formed()?;
     assert!(key(1) != former && key(1) == key(2) && cluster.fencings()?.is_empty());
 

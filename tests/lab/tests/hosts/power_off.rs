@@ -23,7 +23,7 @@ fn cluster_is_powered_off_without_a_move_and_returns_in_reverse_order() -> Resul
     let client = cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80), "/")?;
     let owner = host_name(cluster.formed()?);
     client.wait_page(SystemTime::now(), SOON, |page| page == owner)?;
-    let command = &commands_of("patch-and-reboot.md", "Power off the cluster")[0];
+    let command = &commands_of("shut-down-and-start.md", "Power off the cluster")[0];
 
     sh(cluster, 1, "clusvcadm -Z web");
     let refusal = sh(cluster, 2, "! ccs --poweroffall 2>&1");

@@ -1,4 +1,4 @@
-//! Measures the service outage of each maintenance operation: the table in `docs/guides/patch-and-reboot.md`.
+//! Measures the service outage of each maintenance operation: the table in `docs/measurements.md`.
 //! `UPDATE_EXPECT=1` writes it with the seconds measured.
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
@@ -14,7 +14,7 @@ use lab::cluster::{Cluster, ClusterOptions, RELOAD, SERVICE_ADDRESS, built_progr
 use lab::{Endpoint, ExclusiveResource, HolderWatch, HttpPoller, LabOptions, wait_for};
 
 const SOON: Duration = Duration::from_secs(180);
-const DOCUMENT: &str = "../../docs/guides/patch-and-reboot.md";
+const DOCUMENT: &str = "../../docs/measurements.md";
 const HEAD: &str = "| on the node that runs the service | outage | fenced |\n|---|---|---|\n";
 /// Where the hosts see the next version of the package.
 const NEXT: &str = "/opt/next";
