@@ -170,13 +170,13 @@ put 644 packaging/firewalld/cluster-witness.xml /usr/lib/firewalld/services/clus
 
 %files -f %{_topdir}/luci.files
 %license LICENSE static/inter-licence.txt
-%doc CHANGELOG.md docs/guides docs/explanations docs/reference docs/images packaging/monitoring
+%doc README.md README.zh-CN.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs packaging/monitoring
 /usr/lib/systemd/system/luci.service
 /usr/lib/firewalld/services/luci.xml
 
 %files -n ricci -f %{_topdir}/ricci.files
 %license LICENSE
-%doc CHANGELOG.md docs/guides docs/explanations docs/reference docs/images
+%doc README.md README.zh-CN.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs
 %{_libexecdir}/ricci
 /usr/lib/systemd/system/ricci.service
 /usr/lib/systemd/system/rgmanager.service

@@ -10,6 +10,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, bail};
 
 use crate::packaging::build::{Build, Compression, Profile};
+use crate::packaging::manual;
 use crate::run;
 
 pub(crate) struct Package {
@@ -70,10 +71,6 @@ pub(crate) const PACKAGES: [Package; 5] = [
             ("packaging/pam.d/ricci", "etc/pam.d"),
             ("packaging/logrotate/ricci", "etc/logrotate.d"),
             ("packaging/needrestart/ricci.conf", "etc/needrestart/conf.d"),
-            ("docs/guides", "usr/share/doc/ricci/guides"),
-            ("docs/explanations", "usr/share/doc/ricci/explanations"),
-            ("docs/reference", "usr/share/doc/ricci/reference"),
-            ("docs/images", "usr/share/doc/ricci/images"),
             ("packaging/corosync/ricci.conf", "usr/lib/systemd/system/corosync.service.d"),
             ("packaging/dlm/ricci.conf", "usr/lib/systemd/system/dlm.service.d"),
             ("packaging/dlm/fence_dlm", "usr/libexec/ricci"),
@@ -92,10 +89,6 @@ pub(crate) const PACKAGES: [Package; 5] = [
         programs_go_to: "usr/bin",
         units: &["luci.service"],
         others: &[
-            ("docs/guides", "usr/share/doc/luci/guides"),
-            ("docs/explanations", "usr/share/doc/luci/explanations"),
-            ("docs/reference", "usr/share/doc/luci/reference"),
-            ("docs/images", "usr/share/doc/luci/images"),
             ("packaging/monitoring", "usr/share/doc/luci/monitoring"),
             ("static/inter-licence.txt", "usr/share/doc/luci"),
         ],
@@ -246,6 +239,11 @@ fn remove_older(archives: &Path, package: &str) -> Result<()> {
 /// Puts all files of a package below `tree`.
 pub(crate) fn fill(package: &Package, tree: &Path, build: &Build) -> Result<()> {
     install_files(package, tree, &build.programs)?;
+    if manual::PACKAGES.contains(&package.name) {
+        for file in manual::files()? {
+            put(&file, tree, &format!("usr/share/doc/{}/{}", package.name, file.display()), 0o644)?;
+        }
+    }
     install_notices(package, tree, build)
 }
 

@@ -3,4 +3,5 @@
 pub(crate) mod build;
 pub(crate) mod deb;
 pub(crate) mod install;
+mod manual;
 pub(crate) mod rpm;

@@ -1,6 +1,6 @@
 //! fence_xvm from the console to the virtual machine, in one run: luci generates and distributes the key through ricci,
 //! the packaged fence_virtd is configured with the text that luci offers and with the key downloaded there, a key
-//! mismatch is reported, and a node that loses its power is fenced (fencing.md#fence_xvm). libvirt's built-in test
+//! mismatch is reported, and a node that loses its power is fenced (docs/reference/fencing.md#fence_xvm). libvirt's built-in test
 //! driver has the machines; nothing connects them with the hosts of the lab, so the test cuts the power of the host
 //! itself.
 

@@ -1,5 +1,5 @@
 //! The fence_xvm key: created on one node, copied to the others, and the setup of the virtual machine host
-//! (fencing.md#fence_xvm). luci does not store the key.
+//! (docs/reference/fencing.md#fence_xvm). luci does not store the key.
 
 use std::fmt::Write as _;
 use std::net::IpAddr;
