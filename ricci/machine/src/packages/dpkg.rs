@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{FlockType, fcntl_getlk};
 
+use super::package::{Package, lists_any, stops_any};
+
 const DATABASE: &str = "/var/lib/dpkg";
 /// It changes with every installation.
 pub(super) const STATUS: &str = "/var/lib/dpkg/status";
@@ -13,11 +15,9 @@ pub(super) const STATUS: &str = "/var/lib/dpkg/status";
 /// A package passes through these from its prerm to the end of its postinst (dpkg(1), "Package states").
 const UNFINISHED: [&str; 3] = ["half-installed", "unpacked", "half-configured"];
 
-#[derive(Debug, Default)]
-pub struct Package {
-    pub source: String,
-    pub(super) version: String,
-    architecture: String,
+/// Enterprise Linux has a package with dpkg, whose database is empty.
+pub(super) fn has_packages() -> bool {
+    fs::metadata(STATUS).is_ok_and(|status| status.len() > 0)
 }
 
 /// apt holds the first lock also between its runs of dpkg.
@@ -55,12 +55,6 @@ pub(super) fn file_list(name: &str, package: &Package) -> String {
     String::from_utf8_lossy(&list).into_owned()
 }
 
-fn lists_any(list: &str, files: &[String]) -> bool {
-    // Packages name /lib or /usr/lib, which are the same folder.
-    let wanted: BTreeSet<&str> = files.iter().map(|path| path.trim_start_matches("/usr")).collect();
-    list.lines().any(|line| line != "/usr" && wanted.contains(line.trim_start_matches("/usr")))
-}
-
 pub(super) fn package_files(files: &[String]) -> Vec<String> {
     let all = fs::read_dir(Path::new(DATABASE).join("info")).into_iter().flatten().flatten().map(|file| file.path());
     let lists = all.filter(|path| path.extension().is_some_and(|ending| ending == "list")).map(read);
@@ -68,12 +62,6 @@ pub(super) fn package_files(files: &[String]) -> Vec<String> {
         .filter(|list| lists_any(list, files))
         .flat_map(|list| Vec::from_iter(list.lines().map(String::from)))
         .collect()
-}
-
-/// The package of a plug-in can stop the server of another package.
-fn stops_any(script: &str, units: &[String]) -> bool {
-    let is_unit = |word: &str| units.iter().any(|unit| unit == word || unit.strip_suffix(".service") == Some(word));
-    script.lines().any(|line| line.contains("stop") && line.split([' ', '\t', '"', '\'', '/']).any(is_unit))
 }
 
 pub(super) fn working_on(files: &[String], units: &[String]) -> Option<String> {

@@ -5,7 +5,9 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::dpkg;
+use model::agents::packages::Distribution;
+
+use super::{distribution, dpkg, rpm};
 use crate::process::SEARCH_PATH;
 use crate::systemd::systemctl;
 
@@ -14,7 +16,8 @@ use crate::systemd::systemctl;
 pub struct PackageManager {
     pub name: &'static str,
     program: &'static str,
-    database: &'static str,
+    has_database: fn() -> bool,
+    distribution: Distribution,
     commands: &'static [&'static [&'static str]],
 }
 
@@ -22,7 +25,8 @@ const MANAGERS: [PackageManager; 2] = [
     PackageManager {
         name: "apt",
         program: "/usr/bin/apt-get",
-        database: dpkg::STATUS,
+        has_database: dpkg::has_packages,
+        distribution: Distribution::Debian,
         commands: &[
             // By default, a repository that cannot be reached is only a warning.
             &["--quiet", "--option=APT::Update::Error-Mode=any", "update"],
@@ -41,15 +45,17 @@ const MANAGERS: [PackageManager; 2] = [
     PackageManager {
         name: "dnf",
         program: "/usr/bin/dnf",
-        database: "/var/lib/rpm",
+        has_database: || rpm::Database::find().is_some(),
+        distribution: Distribution::EnterpriseLinux,
         commands: &[&["--assumeyes", "--refresh", "upgrade"]],
     },
 ];
 
 impl PackageManager {
-    /// That of this machine.
+    /// That of this machine. Where both are installed, the distribution decides.
     pub fn find() -> Option<&'static Self> {
-        MANAGERS.iter().find(|one| Path::new(one.program).is_file() && Path::new(one.database).exists())
+        let installed = MANAGERS.iter().filter(|one| Path::new(one.program).is_file() && (one.has_database)());
+        installed.min_by_key(|one| one.distribution != distribution::here())
     }
 
     /// Blocks, and writes to the outputs of this process.

@@ -21,9 +21,13 @@ const SHOW_WAIT: Duration = Duration::from_secs(20);
 const PROPERTIES: &str = "--property=ExecStartPre,ExecStart,Environment,EnvironmentFiles,WorkingDirectory,User";
 /// Folders of /etc in which packages have files for another program, even if that is not installed.
 const OF_OTHERS: &str = "alternatives apache2 apm apparmor apparmor.d apt avahi bash_completion.d cron.d cron.daily \
-    cron.hourly cron.monthly cron.weekly dbus-1 fail2ban firewalld init init.d insserv.conf.d ld.so.conf.d lighttpd \
-    logcheck logrotate.d modprobe.d monit munin needrestart nginx pki ppp profile.d resolvconf rsyslog.d runit ssl sv \
-    sysctl.d systemd tmpfiles.d udev ufw xinetd.d dhcp/dhclient-enter-hooks.d dhcp/dhclient-exit-hooks.d";
+    cron.hourly cron.monthly cron.weekly dbus-1 dnf fail2ban firewalld httpd init init.d insserv.conf.d ld.so.conf.d \
+    lighttpd logcheck logrotate.d modprobe.d monit munin needrestart nginx pki ppp profile.d rc.d resolvconf rsyslog.d \
+    runit rwtab.d selinux ssl sv sysctl.d systemd tmpfiles.d udev ufw xinetd.d dhcp/dhclient-enter-hooks.d \
+    dhcp/dhclient-exit-hooks.d";
+/// Settings that Enterprise Linux packages with the client library of a server, each with the server's source package.
+const OF_CLIENT_LIBRARY: [(&str, [&str; 2]); 2] =
+    [("mariadb", ["/etc/my.cnf", "/etc/my.cnf.d"]), ("mysql", ["/etc/my.cnf", "/etc/my.cnf.d"])];
 /// Where administrators install files.
 const LOCAL: [&str; 3] = ["/etc/", "/opt/", "/usr/local/"];
 /// Endings of the files that a server writes.
@@ -97,6 +101,12 @@ impl UnitHints {
                 true => found.insert(path.clone()),
                 false => shared.insert(path),
             };
+        }
+        for (server, paths) in OF_CLIENT_LIBRARY {
+            // A source package can have a version in its name, as mariadb10.11 has.
+            if sources.iter().any(|source| source.starts_with(server)) {
+                found.extend(paths.map(str::to_owned));
+            }
         }
         // Packages do not list the files that their scripts generate.
         for (folder, name) in shared.iter().flat_map(|folder| self.names.iter().map(move |name| (folder, name))) {

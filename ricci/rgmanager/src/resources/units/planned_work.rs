@@ -13,7 +13,7 @@ use super::liveness::{Liveness, is_on_demand, judge};
 use super::record::ServerRecord;
 use crate::resources::paths::SystemPaths;
 
-/// For dpkg, for client checks, and for the job of a unit without a timeout.
+/// For packages, for client checks, and for the job of a unit without a timeout.
 pub(crate) const LIMIT: Duration = Duration::from_mins(15);
 
 /// Many servers open their port long after systemd has counted them as started.
@@ -23,12 +23,11 @@ pub(super) fn of_systemd(unit: &Unit) -> Sentence {
     sentence!("systemd is stopping or starting {unit}", unit = unit.id)
 }
 
-pub(super) async fn of_dpkg(server: &Server, record: &ServerRecord) -> Option<Sentence> {
+pub(super) async fn of_packages(server: &Server, record: &ServerRecord) -> Option<Sentence> {
     let of_units = server.units.iter().flat_map(|unit| unit.programs.iter().chain([&unit.file]));
     let files: Vec<String> = of_units.chain(&record.programs).cloned().collect();
     let units = server.ids();
-    let package = off_loop(move || packages::working_on(&files, &units)).await?;
-    Some(sentence!("dpkg is working on the package {package}", package))
+    off_loop(move || packages::working_on(&files, &units)).await
 }
 
 /// The work that explains why clients have had no answer from the server of this unit since this time.
@@ -50,6 +49,6 @@ pub(crate) async fn behind_silence(places: &SystemPaths, name: &str, last_answer
         |unit: &&Unit| unit.restarts == 0 && unit.active_since > Some(last_answer) && !is_on_demand(&server, unit);
     match servers().filter(is_restarted).find(|unit| unit.is_active() && unit.age() < WARM_UP) {
         Some(unit) => Some(sentence!("{unit} has just been restarted", unit = unit.id)),
-        None => of_dpkg(&server, &record).await,
+        None => of_packages(&server, &record).await,
     }
 }

@@ -28,7 +28,7 @@ pub(crate) struct ServerRecord {
     pub(super) has_passed_status: bool,
     /// Before the start, the script has reported that it does not run.
     pub(super) has_failed_status: bool,
-    /// dpkg has stopped the server, and may not start it again.
+    /// A package has stopped the server, and may not start it again.
     pub(super) is_stopped_by_package: bool,
 }
 

@@ -29,7 +29,7 @@ use crate::resources::run::{
 /// Timeout for the log of a unit that has failed. Its recovery waits meanwhile.
 const LOG_WAIT: Duration = Duration::from_millis(500);
 
-/// Range of the pause between two looks at work of others. dpkg sends no events, and D-Bus may not be running.
+/// Range of the pause between two looks at work of others. dpkg and rpm send no events, and D-Bus may not be running.
 const POLL_MIN: Duration = Duration::from_millis(20);
 const POLL_MAX: Duration = Duration::from_secs(1);
 
@@ -259,7 +259,7 @@ impl<'a> Resource<'a> {
                 if !self.record.is_started() {
                     return Err(self.dead(&server, unit, &cause).await);
                 }
-                match planned_work::of_dpkg(&server, &self.record).await {
+                match planned_work::of_packages(&server, &self.record).await {
                     Some(work) => {
                         self.record.is_stopped_by_package = true;
                         self.save();
@@ -293,7 +293,7 @@ impl<'a> Resource<'a> {
         if self.spec.is_probe() || lock(&self.servers.frozen).contains(&self.spec.service) {
             return Ok(());
         }
-        tracing::info!("{}: starting {} again after the work of dpkg", self.spec.service, self.name);
+        tracing::info!("{}: starting {} again after the upgrade of its package", self.spec.service, self.name);
         self.begun = Instant::now();
         self.start().await
     }
