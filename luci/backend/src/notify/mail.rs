@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
+use lettre::Message;
 use lettre::address::Envelope;
 use lettre::message::{Mailbox, SinglePart};
-use lettre::transport::smtp::authentication::Credentials;
-use lettre::transport::smtp::client::{Certificate, Tls, TlsParameters};
+use lettre::transport::smtp::Error as SmtpError;
+use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
+use lettre::transport::smtp::client::{AsyncSmtpConnection, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
-use lettre::{AsyncSmtpTransport, AsyncTransport as _, Message, Tokio1Executor};
 
 use crate::machine;
 use crate::repo::history::notifications::{Mail, Notice, Security};
+use crate::tls::outside::ServerTrust;
 
 /// Replies about the server or the login. They would be the same for the next recipient, and repeated logins with a
 /// wrong password can lock the account.
@@ -25,25 +27,22 @@ pub(super) async fn send(
 ) -> Result<(), String> {
     let invalid = |error: AnyError| format!("invalid message: {}", model::chain(&*error));
     let message = message(mail, notice).map_err(invalid)?.formatted();
-    let failed = |error: lettre::transport::smtp::Error| format!("{}: {}", mail.server, model::chain(&error));
-    let transport = transport(mail).map_err(failed)?;
     let mut errors = Vec::new();
     for to in &mail.to {
         if delivered.contains(to) {
             continue;
         }
         let envelope = envelope(mail, to).map_err(invalid)?;
-        // The timeout of the transport covers only the connection setup.
-        let error = match tokio::time::timeout(limit, transport.send_raw(&envelope, &message)).await {
-            Ok(Ok(_)) => {
+        let error = match tokio::time::timeout(limit, Box::pin(deliver(mail, &envelope, &message))).await {
+            Ok(Ok(())) => {
                 delivered.push(to.clone());
                 continue;
             }
-            Ok(Err(error)) if error.status().is_some_and(|code| !NOT_ABOUT_RECIPIENT.contains(&code.into())) => {
-                errors.push(format!("{to}: {}", model::chain(&error)));
+            Ok(Err(error)) if is_about_recipient(&error) => {
+                errors.push(format!("{to}: {}", model::chain(&*error)));
                 continue;
             }
-            Ok(Err(error)) => failed(error),
+            Ok(Err(error)) => format!("{}: {}", mail.server, model::chain(&*error)),
             Err(_) => {
                 format!("{}: no response within {} s; check the port and the encryption", mail.server, limit.as_secs())
             }
@@ -72,26 +71,40 @@ fn message(mail: &Mail, notice: &Notice) -> Result<Message, AnyError> {
     Ok(message.singlepart(SinglePart::plain(format!("{}{link}\n", notice.text)))?)
 }
 
-fn transport(mail: &Mail) -> Result<AsyncSmtpTransport<Tokio1Executor>, lettre::transport::smtp::Error> {
-    let tls = || {
-        let mut parameters = TlsParameters::builder(mail.server.clone());
-        if !mail.authority.is_empty() {
-            parameters = parameters.add_root_certificate(Certificate::from_pem(mail.authority.as_bytes())?);
-        }
-        parameters.build_rustls()
-    };
-    let mut transport = AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(&mail.server)
-        .port(mail.port)
-        .hello_name(ClientId::Domain(machine::name()))
-        .tls(match mail.security {
-            Security::Starttls => Tls::Required(tls()?),
-            Security::Tls => Tls::Wrapper(tls()?),
-            Security::None => Tls::None,
-        });
+fn is_about_recipient(error: &AnyError) -> bool {
+    let status = error.downcast_ref().and_then(SmtpError::status);
+    status.is_some_and(|code| !NOT_ABOUT_RECIPIENT.contains(&code.into()))
+}
+
+async fn deliver(mail: &Mail, envelope: &Envelope, message: &[u8]) -> Result<(), AnyError> {
+    let mut connection = connect(mail).await?;
     if !mail.login.is_empty() {
-        transport = transport.credentials(Credentials::new(mail.login.clone(), mail.password.clone()));
+        connection.auth(DEFAULT_MECHANISMS, &Credentials::new(mail.login.clone(), mail.password.clone())).await?;
     }
-    Ok(transport.build())
+    connection.send(envelope, message).await?;
+    // Sends QUIT. An error there must not repeat a message that the server has accepted.
+    connection.abort().await;
+    Ok(())
+}
+
+/// lettre takes no verifier of ours. Its handshake therefore only proves that the server has the key of its certificate,
+/// and the certificate is checked here, before anything but the greeting is sent.
+async fn connect(mail: &Mail) -> Result<AsyncSmtpConnection, AnyError> {
+    let name = ClientId::Domain(machine::name());
+    let server = (mail.server.as_str(), mail.port);
+    if matches!(mail.security, Security::None) {
+        return Ok(AsyncSmtpConnection::connect_tokio1(server, None, &name, None, None).await?);
+    }
+    let trust = ServerTrust::new(&mail.authority)?;
+    let tls = TlsParameters::builder(mail.server.clone());
+    let tls = tls.dangerous_accept_invalid_certs(true).dangerous_accept_invalid_hostnames(true).build_rustls()?;
+    let at_once = matches!(mail.security, Security::Tls).then(|| tls.clone());
+    let mut connection = AsyncSmtpConnection::connect_tokio1(server, None, &name, at_once, None).await?;
+    if !connection.is_encrypted() {
+        connection.starttls(tls, &name).await?;
+    }
+    trust.check(connection.certificate_chain()?, &mail.server)?;
+    Ok(connection)
 }
 
 #[cfg(test)]

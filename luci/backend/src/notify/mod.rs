@@ -60,3 +60,6 @@ impl ClusterLink<'_> {
         lines
     }
 }
+
+#[cfg(test)]
+mod self_signed_tests;

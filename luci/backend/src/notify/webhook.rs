@@ -75,7 +75,7 @@ pub(crate) fn without_reply(error: &str) -> &str {
 
 /// The innermost error. The outer ones only name the layers of the HTTP client.
 fn root_cause(error: &dyn std::error::Error) -> String {
-    error.source().map_or_else(|| error.to_string(), root_cause)
+    error.source().map_or_else(|| tls::outside::without_prefix(&error.to_string()).to_owned(), root_cause)
 }
 
 /// The beginning of a response, without NUL, which PostgreSQL cannot store.

@@ -1,5 +1,6 @@
 //! luci's server and client certificates, generated once, and its TLS settings for browsers, nodes and other servers.
 
+pub(crate) mod outside;
 mod renewal;
 
 use std::fs;
@@ -15,10 +16,10 @@ use rustls::client::Resumption;
 use rustls::{ClientConfig, ServerConfig};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use rustls_platform_verifier::Verifier;
 use sha2::{Digest, Sha256};
 use time::{Duration, OffsetDateTime};
 
+pub use self::outside::public_config;
 pub use self::renewal::CertificateFiles;
 use crate::machine;
 
@@ -163,18 +164,6 @@ pub fn looking_config(identity: &Identity) -> Result<(ClientConfig, RecordedFing
     let seen = RecordedFingerprint::default();
     let config = client_config(identity, Trust::Any(Arc::clone(&seen.0)))?;
     Ok((config, seen))
-}
-
-/// For servers outside the clusters: trusts the system's roots and the certificates in `authority`.
-pub fn public_config(authority: &str) -> Result<ClientConfig, TlsError> {
-    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(authority.as_bytes()).collect();
-    let certificates = certificates.map_err(|source| TlsError::Authority { source: Some(source) })?;
-    if certificates.is_empty() && !authority.trim().is_empty() {
-        return Err(TlsError::Authority { source: None });
-    }
-    let verifier = Verifier::new_with_extra_roots(certificates, provider())?;
-    let config = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
-    Ok(config.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth())
 }
 
 fn client_config(identity: &Identity, trust: Trust) -> Result<ClientConfig, TlsError> {
