@@ -10,6 +10,7 @@ mod connectivity;
 mod databases;
 pub(crate) mod decisions;
 mod fencing;
+mod lost_addresses;
 pub(crate) mod membership;
 mod migration;
 mod outbox;

@@ -168,6 +168,19 @@ impl Runner {
         running.map(|(name, _)| name.clone()).collect()
     }
 
+    /// Whether the resource has started, and neither it nor its service is stopping or has failed.
+    pub(crate) fn keeps_started(&self, service: &ServiceName, resource: &ResourceName) -> bool {
+        let Some(LocalService { local, work }) = self.services.get(service) else { return false };
+        let stays = matches!(
+            work,
+            ServiceActivity::Starting { .. }
+                | ServiceActivity::Running(_)
+                | ServiceActivity::Preparing { .. }
+                | ServiceActivity::Ready(_)
+        );
+        stays && local.resources.iter().any(|it| it.name == *resource && it.state == ResourceState::Started)
+    }
+
     /// Services whose stop failed.
     pub(crate) fn failed_to_stop(&self) -> Vec<ServiceName> {
         self.services

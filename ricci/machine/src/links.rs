@@ -50,14 +50,20 @@ pub fn find(address: IpAddr) -> io::Result<Option<Link>> {
     Ok(links_with(|own| own.address == address)?.into_iter().min_by_key(|link| !link.works()))
 }
 
+/// The link with this name.
+pub fn named(name: &str) -> io::Result<Option<Link>> {
+    let all = netlink::links()?;
+    let mut found = all.iter().find(|link| link.name == name).cloned();
+    found.iter_mut().filter(|link| has_lost_uplinks(link, &all, STACK_MAX)).for_each(Link::cut_off);
+    Ok(found)
+}
+
 /// The Ethernet link on which this node has the address, or would get it. `name`: the link that cluster.conf names.
 pub fn locate(address: IpAddr, name: Option<&str>) -> io::Result<Option<Link>> {
     let mut found = links_with(|own| own.address == address)?;
     // The name can end with a label.
     if let Some(name) = name.and_then(|name| name.split(':').next()) {
-        let all = netlink::links()?;
-        found = all.iter().filter(|link| link.name == name).cloned().collect();
-        found.iter_mut().filter(|link| has_lost_uplinks(link, &all, STACK_MAX)).for_each(Link::cut_off);
+        found = Vec::from_iter(named(name)?);
     } else if !found.iter().any(Link::has_neighbours) {
         found = links_with(|own| own.is_in_subnet(address))?;
     }

@@ -31,7 +31,9 @@ pub const AF_INET6: u8 = 10;
 const IFA_ADDRESS: u16 = 1;
 const IFA_LOCAL: u16 = 2;
 const IFA_BROADCAST: u16 = 4;
+const IFA_FLAGS: u16 = 8;
 const IFA_F_SECONDARY: u8 = 0x1;
+const IFA_F_NODAD: u32 = 0x2;
 const IFLA_ADDRESS: u16 = 1;
 const IFLA_IFNAME: u16 = 3;
 const IFLA_LINK: u16 = 5;
@@ -90,6 +92,34 @@ impl OwnAddress {
         body.extend(self.index.to_ne_bytes());
         body.extend([IFA_LOCAL, IFA_ADDRESS].into_iter().flat_map(|kind| attribute(kind, self.address)));
         body
+    }
+}
+
+/// An address with everything that the kernel has about it, such as its label, flags and lifetimes.
+#[derive(Debug, Clone)]
+pub struct SavedAddress {
+    pub own: OwnAddress,
+    body: Vec<u8>,
+}
+
+impl SavedAddress {
+    /// Sets the address again, on the link with this index. IPv6 skips the detection of duplicates, during which the
+    /// address would not answer for a second or two.
+    pub fn restore(&self, index: u32) -> io::Result<()> {
+        let mut body = Vec::from_iter(self.body.iter().copied().take(4));
+        body.extend(index.to_ne_bytes());
+        for (kind, value) in attributes(&self.body, ADDRESS_BODY) {
+            let flags = number_u32(value, 0).filter(|_| kind == IFA_FLAGS && self.own.address.is_ipv6());
+            let value = flags.map_or_else(|| value.to_vec(), |flags| (flags | IFA_F_NODAD).to_ne_bytes().to_vec());
+            body.extend(u16::try_from(4 + value.len()).unwrap_or_default().to_ne_bytes());
+            body.extend(kind.to_ne_bytes());
+            body.extend(value);
+            body.resize(body.len().next_multiple_of(4), 0);
+        }
+        match ask(None, (RTM_NEWADDR, CREATE), &body, |_| {}) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+            other => other,
+        }
     }
 }
 
@@ -159,6 +189,15 @@ impl Link {
 pub fn addresses() -> io::Result<Vec<OwnAddress>> {
     let mut found = Vec::new();
     ask(None, (RTM_GETADDR, DUMP), &[0; ADDRESS_BODY], |body| found.extend(OwnAddress::read(body)))?;
+    Ok(found)
+}
+
+/// Like `addresses`, in a form in which they can be set again.
+pub fn saved_addresses() -> io::Result<Vec<SavedAddress>> {
+    let mut found = Vec::new();
+    ask(None, (RTM_GETADDR, DUMP), &[0; ADDRESS_BODY], |body| {
+        found.extend(OwnAddress::read(body).map(|own| SavedAddress { own, body: body.to_vec() }));
+    })?;
     Ok(found)
 }
 

@@ -4,6 +4,7 @@
 
 pub mod agents;
 pub mod applications;
+pub mod carrier;
 pub mod clean_leave;
 pub mod client_checks;
 pub mod conf;

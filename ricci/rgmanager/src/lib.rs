@@ -41,6 +41,8 @@ pub fn read_output(text: &str) {
     readiness::trials::read_output(text);
     node::fencing::own_bmc::read_address(text);
     databases::read_output(text);
+    node::hazards::network_managers::keeps_addresses(text);
+    node::hazards::network_managers::ignores_carrier(text);
     for operation in [engine::Operation::Start, engine::Operation::Monitor] {
         let cause = cause::cause(&masking::mask_log(text, &[]), operation);
         assert!(cause.len() <= cause::CAUSE_BYTES_MAX && !cause.contains(char::is_control), "{cause:?}");

@@ -8,7 +8,8 @@ const RESTARTED: &str = r#"do $ENV{SETTINGS} // die "$@$!"; my %rules = %{$nrcon
 
 #[test]
 fn needrestart_restarts_no_daemon_whose_restart_stops_services() {
-    let units = "corosync corosync-qdevice sbd dlm lvmlockd rgmanager cluster-database-shop ricci luci";
+    let units =
+        "corosync corosync-qdevice sbd dlm lvmlockd rgmanager cluster-database-shop systemd-networkd ricci luci";
     let done = Command::new("perl")
         .env("SETTINGS", concat!(env!("CARGO_MANIFEST_DIR"), "/../packaging/needrestart/ricci.conf"))
         .args(["-e", RESTARTED])

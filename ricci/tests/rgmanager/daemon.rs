@@ -468,9 +468,13 @@ fn what_the_kernel_tells_is_noticed_at_once() {
     let mounted = || std::fs::read_to_string("/proc/self/mounts").unwrap().contains(" /mnt/data tmpfs ");
     let whole =
         || has_address() && mounted() && pid().is_some_and(|pid| std::fs::exists(format!("/proc/{pid}")).unwrap());
+    settled("whole", |status| state(status) == Some(ServiceState::Started) && whole());
+    let before = service(&status()).unwrap().restarts;
+    run("ip", &["address", "del", "10.99.0.100/24", "dev", "left"]);
+    let back = settled("the address is back", |_| whole());
+    assert_eq!(service(&back).unwrap().restarts, before, "it is put back without a recovery");
     for (what, fault) in [
-        ("the address", &(|| run("ip", &["address", "del", "10.99.0.100/24", "dev", "left"])) as &dyn Fn()),
-        ("the mount", &|| run("umount", &["/mnt/data"])),
+        ("the mount", &(|| run("umount", &["/mnt/data"])) as &dyn Fn()),
         ("the process", &|| run("kill", &["-9", &pid().unwrap().to_string()])),
     ] {
         settled("whole", |status| state(status) == Some(ServiceState::Started) && whole());

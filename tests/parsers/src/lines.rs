@@ -21,7 +21,8 @@ const MESSAGES: [&str; 3] = [
     r#"<ricci version="1.0" success="0"><var name="x" value="&lt;a&#10;b &amp; c&gt;"/></ricci>"#,
 ];
 
-const OUTPUTS: [&str; 9] = [
+const OUTPUTS: [&str; 10] = [
+    "[Network]\nKeepConfiguration=static\n[DHCP]\nCriticalConnection=true\n[main]\nignore-carrier=*\n",
     r#"[{"backup":[{"archive":{"start":"000000010000000000000002","stop":"000000010000000000000002"},"database":{"id":1},
 "info":{"size":22992589},"label":"20261229-071848F","lsn":{"start":"0/2000028","stop":"0/2000100"},"type":"full",
 "timestamp":{"start":1798528728,"stop":1798528735}}],"db":[{"id":1,"system-id":7724622045903424537,"version":"15"}],

@@ -1,7 +1,7 @@
 //! Two nodes that hold the same addresses find each other by their claims, and the one with the lower rank yields.
 //! While all nodes are members, the law keeps them apart and nothing is sent.
 
-use model::ids::Time;
+use model::ids::{ServiceName, Time};
 
 use super::AddressWatch;
 use crate::addresses::{AddressTask, HolderClaim};
@@ -33,11 +33,16 @@ impl ClaimState {
 
 impl Engine {
     /// Whether another node may hold addresses without this node's knowledge.
-    fn is_divided(&self) -> bool {
+    pub(crate) fn is_divided(&self) -> bool {
         self.joined.as_ref().is_none_or(|joined| {
             let clean = joined.state.members.values().filter(|member| member.clean).count();
             clean < joined.conf.nodes.len() || !self.is_quorate()
         })
+    }
+
+    /// Whether another node claims the addresses of the service.
+    pub(crate) fn hears_claim(&self, now: Time, service: &ServiceName) -> bool {
+        self.addresses.services.values().any(|watch| watch.name == *service && watch.claims.heard_at(now).is_some())
     }
 
     fn own_claim(&self, watch: &AddressWatch) -> HolderClaim {

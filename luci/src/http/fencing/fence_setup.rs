@@ -9,6 +9,7 @@ use backend::app::configuration::conf::CurrentConf;
 use backend::app::{App, AppError, FieldError, Principal};
 use backend::repo::clusters::Cluster;
 use management::setup::fencing::{self, PowerDevice};
+use management::setup::guest_token::{self, GUEST_TOKEN_MS};
 use management::setup::platforms::{NodePlatform, PLATFORMS, PlatformRow, add_defaults, proposal};
 use model::agents::sbd;
 use model::conf::cluster::watchdog;
@@ -66,6 +67,13 @@ fn names(conf: &Conf) -> Vec<model::ids::NodeName> {
     unfenced(conf).map(|node| node.name.clone()).collect()
 }
 
+/// The cost includes the wait for the watchdog if the form adds one.
+fn guest_token_cost(working: &WorkingConf, adds_watchdog: bool) -> Option<sentence::Text> {
+    let edits = fencing::edits(&working.document, &[], adds_watchdog.then(Attributes::new).as_ref());
+    let planned = procedures::check_edits(&working.document.print(), &edits).ok();
+    guest_token::cost(planned.as_ref().unwrap_or(&working.conf)).map(Into::into)
+}
+
 async fn page(
     app: &App,
     who: Principal,
@@ -102,6 +110,10 @@ async fn page(
     let watchdog_problems = problems.map(|[cause, remedy]| (cause.into(), remedy.into())).collect();
     let installed =
         if platform.platform == NodePlatform::Switch { power_agents(app, cluster).await? } else { Vec::new() };
+    let watchdog = is_watchdog_free(conf).then(|| sent.map_or(has_watchdogs, |fields| fields.checked("watchdog")));
+    let has_guests =
+        [Some(platform), proposed].iter().any(|row| guest_token::has_guests(conf, row.map(|it| it.platform)));
+    let guest_token_cost = has_guests.then(|| guest_token_cost(&known, watchdog == Some(true))).flatten();
     let (shell, head) = frame(app, who, cluster, "fence-devices").await?;
     Ok(FenceSetupPage {
         root: at(cluster, ""),
@@ -110,6 +122,7 @@ async fn page(
         without_fencing: choice.fencing == NO_FENCING && !conf.has_fence_methods(),
         waiting_services: Vec::from_iter(conf.services_that_wait_for_fencing().map(|it| it.name.bare())).join(", "),
         usual_token: conf.has_short_token().then(|| sent.is_none_or(|fields| fields.checked("usual-token"))),
+        guest_token: guest_token_cost.map(|cost| (cost, sent.is_none_or(|fields| fields.checked("guest-token")))),
         platform,
         proposed: proposed.map_or("", |row| row.key),
         installed,
@@ -120,7 +133,7 @@ async fn page(
         login,
         options,
         boards: unfenced(conf).map(row).collect(),
-        watchdog: is_watchdog_free(conf).then(|| sent.map_or(has_watchdogs, |fields| fields.checked("watchdog"))),
+        watchdog,
         needs_witness: watchdog::allows_two_quorums(conf),
         without_watchdog,
         power_cycle: (conf.services.is_empty() && shell.draft.is_none()).then(|| !text("power").is_empty()),
@@ -198,6 +211,9 @@ fn edits(current: &CurrentConf, fields: &Fields, devices: &[PowerDevice]) -> Res
     let watchdog = (fields.checked("watchdog") && is_watchdog_free(conf)).then(Attributes::new);
     let mut edits = fencing::edits(&current.loaded.document, devices, watchdog.as_ref());
     edits.extend((fields.checked("usual-token") && conf.has_short_token()).then(|| set_token(USUAL_TOKEN_MS)));
+    edits.extend(
+        (fields.checked("guest-token") && guest_token::cost(conf).is_some()).then(|| set_token(GUEST_TOKEN_MS)),
+    );
     Ok(edits)
 }
 

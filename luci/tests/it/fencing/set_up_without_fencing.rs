@@ -95,3 +95,17 @@ async fn later_fencing_proposes_the_usual_token() {
     assert!(stage.conf("node1").contains("token=\"3000\""), "{}", stage.conf("node1"));
     assert!(!stage.browser.get(&format!("{FORM}?fencing=none")).await.body.contains("save-no-fencing"));
 }
+
+#[tokio::test]
+async fn guests_are_offered_a_longer_token_with_its_cost() {
+    let mut stage = pair(&[]).await;
+    let of_guests = format!("{FORM}?nodes=vmware");
+    assert!(!stage.browser.get(&format!("{FORM}?nodes=boards")).await.body.contains("guest-token"));
+    let page = stage.browser.get(&of_guests).await.body;
+    assert!(page.contains("name=\"guest-token\" checked"), "{page}");
+    assert!(page.contains("noticed after about 16 s instead of 3 s."), "{page}");
+    let login = [("agent", "fence_ipmilan"), ("a-username", "fencer"), ("a-password", "sesame")];
+    let boards = [("address-node1", "192.0.2.1"), ("address-node2", "192.0.2.2"), ("guest-token", "on")];
+    stage.done(FORM, FORM, &[login, boards].concat()).await;
+    assert!(stage.conf("node1").contains("token=\"15000\""), "{}", stage.conf("node1"));
+}

@@ -1,7 +1,9 @@
-//! Gathers the facts of this node that matter only at its next boot, or for its next large packet. rgmanager shares
+//! Gathers the facts of this node that matter only at its next boot, for its next large packet, or when
+//! its network manager restarts. rgmanager shares
 //! them as evidence, and `clustat --diagnose` gathers them afresh. Changes nothing.
 
 mod boot;
+pub mod network_managers;
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -40,9 +42,11 @@ pub async fn gather(conf: &Conf, node: &Node, address: Option<String>) -> NodeFa
     };
     let (lacks, starts_at_boot, (interface, lose_large_packets)) =
         tokio::join!(Box::pin(boot::started_at_boot(conf, node)), boot::is_cluster_enabled(), Box::pin(network));
+    let own = interface.as_ref().map(|it| it.name.as_str());
+    let address_removers = Box::pin(network_managers::removers(conf, node, own)).await;
     let qdevice = conf.qdevice.as_ref().map(|device| device.host.clone());
     let conf = ConfFile::Usable(Outline { qdevice, ..Outline::default() });
-    NodeFacts { conf, lacks, starts_at_boot, interface, lose_large_packets, ..NodeFacts::default() }
+    NodeFacts { conf, address_removers, lacks, starts_at_boot, interface, lose_large_packets, ..NodeFacts::default() }
 }
 
 /// The name of the node if it answers every small request, and no large one.

@@ -1,21 +1,27 @@
-//! Finds links of the cluster that are down while another link to the same node works.
+//! Finds links of the cluster that are down while another link to the same node works, and a node that has no
+//! carrier on any of them.
 
 use std::collections::BTreeMap;
 
 use machine::links;
+use management::health::diagnosis::network::no_carrier;
 use model::ids::{NodeId, NodeName, Time};
 use model::rhel6_text::shell_word;
 use model::sentence;
 use model::sentence::Sentence;
 use model::status::{Alarm, AlarmKind};
+use node::carrier::LinkInterfaces;
 use node::corosync::query::NodeLinks;
 
 /// The links of a node that starts or fails do not change at the same moment.
 const DOWN_MS: u64 = 10_000;
 
-/// Since when each link is down, by its number and node.
 #[derive(Debug, Default)]
-pub(crate) struct DeadLinks(BTreeMap<(u8, NodeId), Time>);
+pub(crate) struct DeadLinks {
+    /// Since when each link is down, by its number and node.
+    since: BTreeMap<(u8, NodeId), Time>,
+    interfaces: LinkInterfaces,
+}
 
 /// A link of this node that has been down for `DOWN_MS`.
 struct LinkOutage<'a> {
@@ -29,13 +35,17 @@ struct LinkOutage<'a> {
 impl DeadLinks {
     /// One alarm per link number.
     pub(crate) fn alarms(&mut self, now: Time, local: &NodeName, nodes: &[NodeLinks]) -> Vec<Alarm> {
-        let before = std::mem::take(&mut self.0);
+        let before = std::mem::take(&mut self.since);
+        let own = self.interfaces.read(nodes);
+        if own.is_cut_off {
+            return vec![no_carrier(local, &own.dead, now)];
+        }
         let mut outages = BTreeMap::new();
         for node in nodes.iter().filter(|node| node.reachable && !node.is_local) {
             for link in node.links.iter().filter(|link| !link.connected) {
                 let number = link.number;
                 let since = before.get(&(number, node.node)).copied().unwrap_or(now);
-                self.0.insert((number, node.node), since);
+                self.since.insert((number, node.node), since);
                 if now.since_ms(since) >= DOWN_MS {
                     let outage = LinkOutage { number, address: &link.from_address, others: Vec::new() };
                     let name = node.name.as_ref().map_or(link.to_address.as_str(), NodeName::as_str);

@@ -54,6 +54,7 @@ pub(super) enum AlarmSource {
     FenceSwitches,
     Leaving,
     Links,
+    LostAddresses,
     PlannedWork,
     Watchdog,
     Upkeep,

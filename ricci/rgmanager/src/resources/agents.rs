@@ -210,6 +210,7 @@ impl AgentsState {
             let output = format!("another machine already uses the address {address}; {advice}");
             return RunResult { is_address_taken: true, ..spec.refused(OCF_ERR_GENERIC, output) };
         }
+        address::stop_marks::before_run(&spec);
         if self.places.sets_addresses {
             let begun = Instant::now();
             if spec.hands_over && address::hand_over(&spec).await {
@@ -258,6 +259,7 @@ impl AgentsState {
         if finished.code != Some(OCF_SUCCESS) {
             return with_earlier(finished, &earlier, &self.living(&spec));
         }
+        address::stop_marks::after_success(&spec);
         if removes_address {
             if let Err(error) = address::remove_leftover(&spec) {
                 return spec.refused(OCF_ERR_GENERIC, format!("cannot remove the address: {error}"));

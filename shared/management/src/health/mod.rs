@@ -16,6 +16,7 @@ mod fence_failures;
 mod folders;
 mod latent;
 mod nodes;
+mod own_link;
 mod planned_work;
 pub mod power_off;
 mod prerequisites;
@@ -191,7 +192,8 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
             problem.accepted = Some(one.clone());
         }
     }
-    problems.sort_by_key(|problem| (std::cmp::Reverse(problem.severity), problem.kind));
+    problems
+        .sort_by_key(|problem| (std::cmp::Reverse(problem.severity), !own_link::comes_first(problem), problem.kind));
     let (accepted, problems): (Vec<_>, Vec<_>) = problems.into_iter().partition(|one| one.accepted.is_some());
     let headline = match (problems.as_slice(), observation) {
         ([], Observation::Live(status)) => running(status).into(),
@@ -225,6 +227,10 @@ fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) ->
     databases::add_problems(status, &mut problems);
     folders::add_problems(status, &mut problems);
     problems.extend(planned_work::abandoned(status));
+    if let Some(own) = own_link::problem(status) {
+        own_link::explain(&own, &mut problems);
+        problems.push(own);
+    }
     for problem in &mut problems {
         problem.since = recorded_begin(problem, records).or(problem.since);
     }

@@ -23,7 +23,11 @@ pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &R
         problems.extend(connectivity(node).or_else(|| weighted_checks(node)));
         problems.extend(ricci(&node.name, riccis));
     }
-    problems.extend(status.nodes.iter().flat_map(|node| node.alarms.iter().map(|one| alarm(&node.name, one))));
+    for node in &status.nodes {
+        // `own_link` reports that one.
+        let alarms = node.alarms.iter().filter(|one| !node.local || one.kind != AlarmKind::NoCarrier);
+        problems.extend(alarms.map(|one| alarm(&node.name, one)));
+    }
     if status.locked {
         let locked =
             Problem::new(ProblemKind::Locked, "", sentence!("Services are locked: none of them starts or moves"));
@@ -189,9 +193,14 @@ fn quorum_device(status: &ClusterStatus) -> Option<Problem> {
     let all_online = status.nodes.iter().all(|node| node.online || !node.configured);
     (all_online && votes < expected).then(|| {
         let summary = sentence!("Only {votes} of {expected} votes although all nodes are online", votes, expected);
+        let mut own = status.nodes.iter().filter(|node| node.local).flat_map(|node| &node.alarms);
+        let advice = match own.any(|alarm| alarm.kind == AlarmKind::LinkDown) {
+            true => sentence!("Repair the cluster link that is down first. The witness may be behind it."),
+            false => sentence!("Check the quorum device: corosync-qdevice on the nodes, and the host of qnetd."),
+        };
         Problem::new(ProblemKind::QuorumDevice, "", summary)
             .next(sentence!("The cluster may lose quorum if a node fails."))
-            .advice(sentence!("Check the quorum device: corosync-qdevice on the nodes, and the host of qnetd."))
+            .advice(advice)
     })
 }
 

@@ -5,6 +5,7 @@ pub mod balancer;
 pub mod databases;
 pub mod fencing;
 pub mod folders;
+pub mod guest_token;
 pub mod guests;
 pub mod platforms;
 pub mod probe_port;

@@ -95,6 +95,10 @@ pub enum AlarmKind {
     Job,
     /// The certificate that a service shows its clients expires soon.
     Certificate,
+    /// Another program has removed the address of a service that runs on the node.
+    AddressRemoved,
+    /// No interface of the node's cluster links has a carrier.
+    NoCarrier,
     /// Any other fault, including the kinds of later releases.
     #[serde(other)]
     Other,

@@ -75,6 +75,8 @@ pub enum CheckCode {
     LargePacketsLost,
     NoHeartbeats,
     SlowFenceDevice,
+    /// A network manager will remove floating IP addresses.
+    RemovesAddresses,
     /// Those of other releases.
     #[serde(other)]
     Other,
@@ -153,6 +155,7 @@ const TABLE: [CheckRow; CheckCode::Other as usize + 1] = {
         quiet(row(CheckCode::LargePacketsLost, "large-packets-lost", Hazards, Failed)),
         quiet(row(CheckCode::NoHeartbeats, "no-heartbeats", Hazards, Failed)),
         quiet(row(CheckCode::SlowFenceDevice, "slow-fence-device", FenceQuery, Differs)),
+        quiet(row(CheckCode::RemovesAddresses, "removes-addresses", Hazards, Differs)),
         row(CheckCode::Other, "other", Trial, Failed),
     ]
 };

@@ -86,9 +86,13 @@ fn address_takes_its_connections_with_it() -> Result<()> {
     }
     wait_connections(cluster, 1, "10.77.0.11", 1);
 
-    // Somebody else has removed it.
+    // Somebody else has removed it, until the cluster no longer puts it back.
     let _cut_off = connect(Endpoint::Client, "cut-off", 2, SERVICE_ADDRESS)?;
-    sh(cluster, 2, &format!("clusvcadm -Z front; ip address del {SERVICE_ADDRESS}/24 dev eth0"));
+    sh(
+        cluster,
+        2,
+        &format!("clusvcadm -Z front; while ip address del {SERVICE_ADDRESS}/24 dev eth0; do sleep 0.3; done"),
+    );
     sh(cluster, 2, "clusvcadm -U front; clusvcadm -d front");
     wait_connections(cluster, 2, SERVICE_ADDRESS, 0);
 

@@ -41,6 +41,7 @@ mod identity;
 mod installation;
 mod keys;
 mod leftovers;
+mod lost_addresses;
 mod machines;
 mod mariadb;
 mod operations;

@@ -91,6 +91,8 @@ pub struct FenceSetupPage {
     pub waiting_services: String,
     /// Whether the usual token timeout is selected; `None` unless the cluster has the short one.
     pub usual_token: Option<bool>,
+    /// For virtual machines: what the longer token timeout costs, and whether it is selected.
+    pub guest_token: Option<(Text, bool)>,
     pub platform: &'static PlatformRow,
     /// The key of the platform that the nodes detect.
     pub proposed: &'static str,

@@ -1,5 +1,8 @@
 //! What `ccs --setup` says about fencing at its end. It names only options that it would accept. Pure.
 
+use std::time::Duration;
+
+use management::setup::guest_token::{self, GUEST_TOKEN_MS};
 use management::setup::platforms::{self, NodePlatform, PlatformRow};
 use management::wire::api::FenceHardware;
 use model::conf::cluster::watchdog;
@@ -40,6 +43,18 @@ impl Machines {
             return Err(format!("no usable watchdog was found on {nodes}; see --addwatchdog in ccs(8)"));
         }
         Ok(if watchdog::allows_two_quorums(conf) { "watchdog=1 witness=HOST" } else { "watchdog=1" })
+    }
+
+    /// Proposes a longer token timeout for virtual machines that can be fenced.
+    pub(super) fn guest_advice(&self, conf: &Conf, ccs: &str) -> Option<String> {
+        let has_guests = guest_token::has_guests(conf, self.platform.map(|row| row.platform));
+        let cost = guest_token::cost(conf).filter(|_| has_guests && conf.has_fence_methods())?;
+        Some(format!(
+            "A snapshot or a migration can pause a virtual machine, and a node that pauses for {} s is fenced.\n\
+             To allow {} s, run: {ccs} --settotem token={GUEST_TOKEN_MS}\n{cost}\n",
+            Duration::from_millis(conf.totem.usual_token_ms()).as_secs_f32(),
+            GUEST_TOKEN_MS / 1000
+        ))
     }
 
     /// What the fencing of a cluster with several nodes still lacks.
@@ -156,6 +171,21 @@ mod tests {
 
         let own = Document::parse(&set_up("a,b", &[]).print().replace("3000", "8000")).0;
         assert!(fencing_edits(&parse("c nodes=a,b fencing=none").unwrap(), &own).is_empty());
+    }
+
+    #[test]
+    fn guests_that_can_be_fenced_are_offered_a_longer_token_with_its_cost() {
+        let guests = machines(NodePlatform::Vmware, true);
+        let plain = machines(NodePlatform::Plain, true);
+        let advice = plain.guest_advice(&conf("a,b", &[DEVICE]), "ccs").unwrap();
+        assert!(advice.contains("for 3 s is fenced.\nTo allow 15 s, run: ccs --settotem token=15000\n"), "{advice}");
+        assert!(advice.ends_with("after about 16 s instead of 3 s.\n"), "{advice}");
+        let with_watchdog = conf("a,b,c", &["watchdog=1"]);
+        assert!(guests.guest_advice(&with_watchdog, "ccs").unwrap().contains("waits for the watchdog takes up to"));
+        assert_eq!(plain.guest_advice(&with_watchdog, "ccs"), None);
+        assert_eq!(guests.guest_advice(&conf("a,b", &[]), "ccs"), None, "a pause gets no node fenced");
+        let own = load(&set_up("a,b", &[DEVICE]).print().replace("3000", "8000")).accept().unwrap();
+        assert_eq!(guests.guest_advice(&own, "ccs"), None);
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod input;
 pub(super) mod review;
 
 use management::health::ProblemKind;
+use management::health::diagnosis::network::REMOVES_ADDRESSES;
 use model::conf::{Document, Edit, apply};
 use model::ids::ConfVersion;
 use procedures::clusters::join::CreateCluster;
@@ -109,8 +110,15 @@ fn summary(wanted: &ClusterSpec, Review { nodes, machines, .. }: &Review) -> Res
     } else {
         missing.extend(machines.missing_fencing(&conf));
     }
-    choices::token_advice(&conf, &ccs).iter().for_each(warn);
+    match machines.guest_advice(&conf, &ccs) {
+        Some(advice) => print(&advice),
+        None => choices::token_advice(&conf, &ccs).iter().for_each(warn),
+    }
+    // The status shows these only some time after the start of the cluster.
+    let causes = nodes.host.call(calls::DIAGNOSIS, &()).map(|diagnosis| diagnosis.causes).unwrap_or_default();
+    causes.iter().filter(|cause| cause.code == REMOVES_ADDRESSES).for_each(|cause| warn(cause.line()));
     let problems = view.problems.iter().filter(|problem| problem.kind != ProblemKind::NoFenceMethod);
+    let problems = problems.filter(|problem| !problem.key.contains(REMOVES_ADDRESSES));
     missing.extend(problems.map(|problem| match (problem.kind, &problem.advice) {
         (ProblemKind::FencingUntested, _) => {
             format!("{}. This reboots each node in turn: {}", problem.summary, fence_tests(&ccs, &view, &problem.nodes))

@@ -20,6 +20,8 @@ use model::ids::{NodeName, ServiceName};
 use model::placement::why::Explanation;
 use model::rhel6_text::ServiceState;
 use model::status::ClusterStatus;
+use node::carrier::LinkInterfaces;
+use node::corosync::query;
 use node::fencing::silent_devices;
 use node::hazards;
 
@@ -127,10 +129,21 @@ pub(super) async fn examine(places: &NodePaths) -> (NodeFacts, Option<Conf>) {
         facts.certificate =
             within(|| std::fs::read_to_string(CERTIFICATE).ok()).await.flatten().map(|it| model::conf::digest(&it).0);
         let address = facts.addresses.iter().find(|it| it.node == name).and_then(|it| it.known.clone());
-        let (hazards, lacks) =
-            tokio::join!(Box::pin(hazards::gather(conf, node, address)), Box::pin(missing_programs::find(conf, node)));
-        let NodeFacts { lacks: at_boot, interface, starts_at_boot, lose_large_packets, .. } = hazards;
-        facts = NodeFacts { lacks: [at_boot, lacks].concat(), interface, starts_at_boot, lose_large_packets, ..facts };
+        let (hazards, lacks, links) = tokio::join!(
+            Box::pin(hazards::gather(conf, node, address)),
+            Box::pin(missing_programs::find(conf, node)),
+            Box::pin(query::link_status(LIMIT))
+        );
+        facts.own_links = LinkInterfaces::default().read(&links.unwrap_or_default());
+        let NodeFacts { address_removers, lacks: at_boot, interface, starts_at_boot, lose_large_packets, .. } = hazards;
+        facts = NodeFacts {
+            address_removers,
+            lacks: [at_boot, lacks].concat(),
+            interface,
+            starts_at_boot,
+            lose_large_packets,
+            ..facts
+        };
         if conf.qdevice.is_some() && facts.ring.as_ref().is_some_and(|ring| !ring.device_votes) {
             facts.qdevice_log = system::qdevice_log().await;
         }

@@ -11,6 +11,7 @@ use node::started_services::StartRecords;
 use super::Driver;
 use super::drill::DRILL_RUN;
 use crate::resources::agents::Runs;
+use crate::resources::kernel_events::Notice;
 use crate::resources::output::cause::{CAUSE_BYTES_MAX, cause};
 use crate::resources::plan;
 use crate::resources::run::{self, OCF_SUCCESS, RunResult};
@@ -71,6 +72,10 @@ impl Driver {
     pub(super) fn start_run(&mut self, id: RunId, run: &Run) -> Result<(), RunResult> {
         let is_probe = !self.agents.probed;
         self.permit_run(run);
+        if run.operation == engine::Operation::Monitor {
+            let name = Notice { service: run.service.clone(), resource: run.resource.name.clone() };
+            self.lost_addresses.note_check(id, &name);
+        }
         if replicated::part(&run.resource).is_none() {
             return plan::plan(id, run, is_probe, &self.agents.times).map(|mut spec| {
                 // A switch that reboots takes the carrier with it.
@@ -97,6 +102,9 @@ impl Driver {
     }
 
     pub(super) fn take_run(&mut self, finished: RunResult) {
+        if self.follow_address_run(&finished) {
+            return self.happen(Event::RunFinished { id: finished.id, code: Some(OCF_SUCCESS), output: String::new() });
+        }
         let runs = &mut self.evidence.ledger.failed_runs;
         let now = self.clock.now();
         // A taken address says nothing about this node. After a split, its holder can be the other node.

@@ -177,7 +177,7 @@ impl Driver {
         }
     }
 
-    fn own_name(&self) -> NodeName {
+    pub(super) fn own_name(&self) -> NodeName {
         self.name_of(self.replication.me)
     }
 

@@ -14,6 +14,7 @@ mod evidence;
 mod fast_detection;
 mod fence_checks;
 mod fencing;
+mod lost_addresses;
 mod planned_moves;
 mod replication;
 mod servers;
@@ -44,6 +45,7 @@ use self::fast_detection::FastDetection;
 use self::fence_checks::FenceChecks;
 pub(crate) use self::fencing::log_devices;
 use self::fencing::{FenceRunResult, Fencing};
+use self::lost_addresses::LostAddresses;
 use self::replication::Replication;
 use self::shutdown::{Shutdown, leaves_nothing_running};
 use self::stalls::Stalls;
@@ -64,7 +66,7 @@ use crate::membership::{pauses, qdevice};
 use crate::options::{Options, StartError};
 use crate::prerequisites::Observer;
 use crate::resources::agents::Runs;
-use crate::resources::kernel_events::{self, KernelWatch, NodeChange, Notice, ResourceNotice};
+use crate::resources::kernel_events::{self, KernelWatch, NodeChange, ResourceNotice};
 use crate::resources::replicas::{ReplicaRequest, Replicas};
 use crate::resources::run::RunResult;
 use crate::resources::timeouts;
@@ -220,6 +222,7 @@ enum LoopEvent {
     FenceChecksDue,
     EvidenceDue,
     LinksDue,
+    AddressesDue,
     LeaveWanted(&'static str),
     RestartWanted,
     Ignored,
@@ -249,6 +252,7 @@ pub(crate) struct Driver {
     watched: KernelWatch,
     targets: Targets,
     addresses: AddressWorker,
+    lost_addresses: LostAddresses,
     alarms: Alarms,
     client_checks: ClientChecks,
     evacuation: Evacuation,
@@ -333,6 +337,7 @@ impl Driver {
             watched,
             targets,
             addresses,
+            lost_addresses: LostAddresses::default(),
             alarms,
             client_checks,
             evacuation: Evacuation::default(),
@@ -470,6 +475,7 @@ impl Driver {
             () = at(retry) => LoopEvent::OutboxDue,
             () = at(self.votes_due()) => LoopEvent::VotesDue,
             () = at(self.stalls.due) => LoopEvent::LinksDue,
+            () = at(self.lost_addresses.due()) => LoopEvent::AddressesDue,
             () = at(self.fence_checks.due) => LoopEvent::FenceChecksDue,
             () = at(self.evidence.due) => LoopEvent::EvidenceDue,
             () = at(self.conf.record_due) => LoopEvent::Ignored,
@@ -492,11 +498,8 @@ impl Driver {
             LoopEvent::Question(question) | LoopEvent::Beside(BackgroundResult::Asked(question)) => {
                 self.take_question(question)
             }
-            LoopEvent::Notice((Notice { service, resource }, evidence)) => {
-                tracing::debug!("{resource} of {service} changed, as reported by the kernel; checking it");
-                let evidence = evidence.map(|cause| model::status::with_cause("", &cause));
-                self.happen(Event::Noticed { service, resource, evidence });
-            }
+            LoopEvent::Notice((name, evidence)) => self.take_notice(name, evidence),
+            LoopEvent::AddressesDue => self.restore_addresses(),
             LoopEvent::Targets(TargetReport { targets, silent }) => self.happen(Event::TargetsSeen { targets, silent }),
             LoopEvent::Addresses(mut event) => {
                 if let Event::AddressesProbed { service, result, .. } = &mut event {
@@ -518,6 +521,7 @@ impl Driver {
             LoopEvent::Appeared(Some(NodeChange::Unit(_))) => {}
             // The next status looks for duplicate addresses.
             LoopEvent::Appeared(Some(NodeChange::Address | NodeChange::Link) | None) => {
+                self.retry_addresses();
                 self.ask_service_link();
                 self.status_changes();
             }

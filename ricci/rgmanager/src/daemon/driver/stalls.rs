@@ -77,6 +77,7 @@ impl Driver {
 
     pub(super) fn take_links(&mut self, nodes: &[NodeLinks]) {
         self.stalls.due = Some(ticks::after(LOOK_EVERY));
+        self.retry_addresses();
         if self.client_checks.take_links(nodes) {
             self.status_changes();
         }

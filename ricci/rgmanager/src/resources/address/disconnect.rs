@@ -6,24 +6,16 @@ use std::net::IpAddr;
 
 use machine::atomic_files::off_loop;
 use machine::netlink;
-use model::agents::footprint::parse_address;
 
 use super::connections::{self, Connection};
 use super::firewall::Hold;
 use super::{probe, remove};
-use crate::resources::run::{RunSpec, Runner};
-
-fn address_of(spec: &RunSpec) -> Option<IpAddr> {
-    match &spec.runner {
-        Runner::Ocf { kind, .. } if kind == "IPv6addr" => parse_address(spec.parameters.get("ipv6addr")?),
-        _ => probe::address_of(spec),
-    }
-}
+use crate::resources::run::RunSpec;
 
 /// Resets the open connections while their clients can still be notified. Those that connect again at once wait for the
 /// next owner.
 pub(crate) async fn before_stop(spec: &RunSpec) -> Option<Hold> {
-    let address = address_of(spec)?;
+    let address = probe::any_address_of(spec)?;
     if with_open_connections(spec, address, |_| {}).await == 0 {
         return None;
     }
@@ -52,7 +44,7 @@ async fn with_open_connections(spec: &RunSpec, address: IpAddr, work: fn(&[Conne
 
 /// Closes what is left after a stop. The next start does not wait for that.
 pub(crate) fn after_stop(spec: &RunSpec) {
-    let Some(address) = address_of(spec) else { return };
+    let Some(address) = probe::any_address_of(spec) else { return };
     let spec = spec.clone();
     in_background(address, move || remove::in_namespace(&spec, || close_orphans(address)));
 }

@@ -4,7 +4,8 @@
 //! agent has started its shell; the agent then finds it in place. `hand_over` moves an address to a node where its
 //! service is ready: new connections wait, the server completes its responses, the address is removed, and the next
 //! owner gets the waiting connections. `is_in_place` spares a regular check the processes of the agent. In all other
-//! cases the agent does the work. Whoever removes an address has `disconnect` end its connections.
+//! cases the agent does the work. Whoever removes an address has `disconnect` end its connections. `restore` puts back
+//! an address that another program has removed.
 
 mod assign;
 mod connections;
@@ -15,6 +16,8 @@ pub mod probe;
 mod process_sockets;
 pub(crate) mod record;
 mod remove;
+pub(crate) mod restore;
+pub(super) mod stop_marks;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};

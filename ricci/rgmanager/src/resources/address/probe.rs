@@ -77,6 +77,14 @@ pub(crate) fn address_of(spec: &RunSpec) -> Option<IpAddr> {
     }
 }
 
+/// Like `address_of`, and also that of the agent IPv6addr.
+pub(super) fn any_address_of(spec: &RunSpec) -> Option<IpAddr> {
+    match &spec.runner {
+        Runner::Ocf { kind, .. } if kind == "IPv6addr" => parse_address(spec.parameters.get("ipv6addr")?),
+        _ => address_of(spec),
+    }
+}
+
 /// Whether corosync on this node uses the address. Without corosync no service runs.
 pub(crate) async fn is_of_corosync(address: IpAddr) -> bool {
     let nodes = query::link_status(LINKS_TIMEOUT).await.unwrap_or_default();

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::{probe, remove};
 use crate::resources::run::{OCF_ERR_GENERIC, OCF_NOT_RUNNING, OCF_SUCCESS, RunResult, RunSpec};
 
-const FOLDER: &str = "/run/cluster/addresses";
+pub(super) const FOLDER: &str = "/run/cluster/addresses";
 
 /// One of the places at which a node can have the same address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 use machine::cgroup::Cgroups;
 use machine::links;
 use machine::systemd::path_of;
+use model::agents::footprint::parse_address;
 use model::agents::mapping::{self, Runner};
 use model::conf::services::start_order;
 use model::conf::types::{Conf, Resource};
@@ -72,7 +73,8 @@ pub(crate) fn address_and_unit(resource: &Resource) -> Option<(Option<IpAddr>, O
     let mapped = mapping::map(resource).ok()?;
     Some(match mapped.runner {
         Runner::Ocf { agent, .. } if ["IPaddr2", "IPaddr", "IPv6addr"].contains(&agent.as_str()) => {
-            (mapped.parameters.get("ip").and_then(|text| text.parse().ok()), None)
+            let text = mapped.parameters.get("ip").or_else(|| mapped.parameters.get("ipv6addr"));
+            (text.and_then(|text| parse_address(text)), None)
         }
         _ => (None, model::agents::servers::unit_of(resource)),
     })

@@ -87,6 +87,8 @@ pub struct NodeFacts {
     pub port_accepted: bool,
     /// The one with the address of the first link.
     pub interface: Option<Interface>,
+    pub own_links: OwnLinks,
+    pub address_removers: Vec<AddressRemover>,
     /// What the node would need for its next boot, to take over a service, or to fence.
     pub lacks: Vec<ProgramProblem>,
     pub silent_devices: Vec<SilentDevice>,
@@ -325,6 +327,44 @@ pub struct Interface {
     pub mtu: u32,
     /// The same text on all nodes of a subnet.
     pub subnet: String,
+}
+
+/// The interfaces of a node's cluster links.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct OwnLinks {
+    pub dead: Vec<DeadInterface>,
+    /// None of them works.
+    pub is_cut_off: bool,
+}
+
+/// A network interface without a carrier.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DeadInterface {
+    pub name: String,
+    pub is_switched_off: bool,
+}
+
+/// A network manager that will remove the floating IP addresses from an interface.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AddressRemover {
+    pub interface: String,
+    pub manager: NetworkManager,
+}
+
+/// The program that configures an interface.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "program", rename_all = "kebab-case")]
+pub enum NetworkManager {
+    Networkd {
+        /// The name of the interface's `.network` file.
+        file: String,
+        keeps_addresses: bool,
+    },
+    NetworkManager,
+    /// From a later release.
+    #[serde(other)]
+    Unknown,
 }
 
 /// An agent or a unit that cannot run, or something that would start at boot without the cluster.

@@ -10,7 +10,7 @@ use model::sentence::Text;
 use model::status::{CheckCode, FenceState, Hazard};
 
 use super::facts::{Interface, NodeFacts, Peer, ProgramFault, ProgramProblem, SilentDevice};
-use super::{Cause, Cluster, word};
+use super::{Cause, Cluster, network, word};
 
 const NO_HEARTBEATS: &str = CheckCode::NoHeartbeats.row().name;
 const SLOW_FENCE_DEVICE: &str = CheckCode::SlowFenceDevice.row().name;
@@ -33,6 +33,7 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
     }
     causes.extend(packet_sizes(&cluster.known));
     causes.extend(not_enabled(&Vec::from_iter(cluster.known.iter().filter(|it| it.1.working().is_some()).cloned())));
+    causes.extend(removers(&cluster.known).map(|(cause, _)| cause));
     causes.extend(unchecked(cluster));
     causes.extend(clones(&cluster.known));
     // Only rgmanager can find these.
@@ -53,7 +54,14 @@ pub fn hazards(members: &[(NodeName, &NodeFacts)]) -> Vec<Hazard> {
     let lacks = members.iter().flat_map(|(node, facts)| facts.lacks.iter().map(move |lack| (node, lack)));
     let of_lacks = lacks.filter_map(|(node, lack)| hazard(of_lack(node, lack)?, object_of(lack)));
     let others = packet_sizes(members).into_iter().chain(not_enabled(members));
-    of_lacks.chain(others.filter_map(|cause| hazard(cause, ""))).collect()
+    let of_removers = removers(members).filter_map(|(cause, interface)| hazard(cause, interface));
+    of_lacks.chain(of_removers).chain(others.filter_map(|cause| hazard(cause, ""))).collect()
+}
+
+/// Each cause with its interface.
+fn removers<'a>(known: &'a [(NodeName, &NodeFacts)]) -> impl Iterator<Item = (Cause, &'a str)> {
+    let all = known.iter().flat_map(|(node, facts)| facts.address_removers.iter().map(move |it| (node, it)));
+    all.filter_map(|(node, it)| Some((network::of_remover(node, it)?, it.interface.as_str())))
 }
 
 fn hazard(Cause { code, node, problem, advice, command, .. }: Cause, object: &str) -> Option<Hazard> {

@@ -6,7 +6,7 @@ use model::status::{AlarmKind, Membership};
 
 use super::facts::{Firewall, KeyFile, NodeFacts, Peer, Unit};
 use super::node::{Machine, RESTART, key_differs, sync_command};
-use super::{Cause, Cluster, list, word};
+use super::{Cause, Cluster, list, network, word};
 use crate::wire::api::PORT;
 
 /// Links come up within the token timeout; this is the margin for a busy machine.
@@ -23,7 +23,7 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
     for (node, peer) in &cluster.facts.peers {
         match peer {
             Peer::Facts(theirs) => {
-                let cause = Machine { cluster, node, facts: theirs }.cause();
+                let cause = network::cut_off(node, theirs).or_else(|| Machine { cluster, node, facts: theirs }.cause());
                 causes.extend(cause.or_else(|| between(cluster, node, theirs).filter(|_| runs)));
             }
             Peer::Silent if !is_online(facts, node) && !is_reached(facts, node) => silent.push(node),
@@ -34,10 +34,17 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
     if !runs {
         return causes;
     }
-    causes.extend(quorum_device(local, facts));
+    let of_witness = quorum_device(local, facts);
+    // The way to the witness may be the link that does not work.
+    let own_fault =
+        network::dead_link(local, facts).filter(|_| of_witness.iter().any(|it| it.code == "qdevice-silent"));
+    causes.extend(own_fault.or(of_witness));
+    let is_of_witness = |cause: &Cause| {
+        cause.code.starts_with("qdevice") || (cause.code == "no-carrier" && cause.node.as_ref() == Some(local))
+    };
     match facts.ring.as_ref().filter(|ring| !ring.quorate) {
         // Lowering the votes is wrong as long as a node that is up can be repaired.
-        Some(ring) if causes.iter().all(|cause| cause.code.starts_with("qdevice")) && !silent.is_empty() => {
+        Some(ring) if causes.iter().all(is_of_witness) && !silent.is_empty() => {
             causes.push(waiting(local, &silent, ring.votes));
         }
         Some(ring) if causes.is_empty() => {

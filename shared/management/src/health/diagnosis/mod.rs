@@ -7,6 +7,7 @@
 pub mod facts;
 mod latent;
 mod links;
+pub mod network;
 mod node;
 pub mod repair;
 mod services;
@@ -90,6 +91,8 @@ impl Cause {
             AlarmKind::Files => "files-differ",
             AlarmKind::Job => "job-failed",
             AlarmKind::Certificate => "certificate-expires",
+            AlarmKind::AddressRemoved => "address-removed",
+            AlarmKind::NoCarrier => "no-carrier",
             _ => "alarm",
         };
         let mut cause = Self::of_node(code, node, alarm.cause.clone()).advise(alarm.remedy.clone());
@@ -158,6 +161,14 @@ impl<'a> Cluster<'a> {
 /// The causes, for one service or for the whole cluster.
 pub fn diagnose(facts: &Facts, service: Option<&ServiceName>) -> Diagnosis {
     let cluster = Cluster::of(facts);
+    // Whatever else this node sees of the cluster follows from that.
+    if let Some(cause) = network::cut_off(cluster.local(), &facts.local) {
+        return Diagnosis {
+            node: cluster.local().clone(),
+            member: facts.local.working().is_some(),
+            causes: vec![cause],
+        };
+    }
     let of_nodes = links::causes(&cluster);
     let latent = latent::causes(&cluster);
     let mut found = Vec::new();

@@ -326,3 +326,18 @@ fn certificate_is_advised_only_if_the_witness_is_reached() {
         assert_eq!(first(&seen_by(1, all)).code, code);
     }
 }
+
+#[test]
+fn node_without_carrier_blames_neither_its_peers_nor_the_witness() {
+    let peers = [2, 3].map(|node| (name(node), Peer::Silent)).to_vec();
+    let mut facts = Facts { local: machine(1, &[1]), peers, ..Facts::default() };
+    outline(&mut facts.local).qdevice = Some("witness".into());
+    facts.local.units.qdevice = Unit::Running;
+    let codes = |facts: &Facts| Vec::from_iter(diagnose(facts, None).causes.into_iter().map(|cause| cause.code));
+    assert_eq!(codes(&facts), ["qdevice-silent", "waiting-for-nodes"]);
+    facts.local.own_links.dead = vec![DeadInterface { name: "eth0".into(), is_switched_off: false }];
+    assert_eq!(codes(&facts), ["no-carrier", "waiting-for-nodes"], "the second link has a carrier");
+    facts.local.own_links.is_cut_off = true;
+    assert_eq!(codes(&facts), ["no-carrier"]);
+    assert_eq!(first(&facts).problem.to_string(), "node1 has no carrier on eth0");
+}
