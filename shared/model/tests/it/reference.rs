@@ -12,9 +12,18 @@ use model::conf::elements::{self, ACTION, ELEMENTS, Element, OF_RESOURCES, Other
 const HEAD: &str = "\
 # Resource types
 
-The elements that can be used in `<resources>` and `<service>` of cluster.conf. Each of them also
-accepts `ref` and the attributes of [fault isolation](rhel6.md#fault-isolation). `rg_test rules`
-prints the same list.
+This page lists the types of resources that you can use inside `<resources>` and `<service>` in
+cluster.conf, with their attributes. Every type also accepts `ref` and the attributes for
+[fault isolation](rhel6.md#fault-isolation). `rg_test rules` prints the same list.
+
+The lists use a few short notes:
+
+- *Names the resource* marks the attribute that identifies the resource, for example in `ref`.
+- *Parameter `x` of the agent* means that the cluster passes the value to the resource agent under
+  the name `x`.
+- *Inherited from* means that the value can come from the service or from an enclosing resource.
+- *No effect* marks an attribute from RHEL 6 that the cluster accepts but ignores. The reason, or
+  what to use instead, follows the colon.
 
 This document is created from `shared/model/src/agents/kinds/table.rs` by
 `UPDATE_EXPECT=1 cargo test -p model --test it reference`.
