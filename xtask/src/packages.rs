@@ -32,12 +32,12 @@ pub(crate) const EVERYTHING: &[&[&str]] = &[TOOLCHAIN, OUTSIDE, HOSTS, SERVERS, 
 pub(crate) const FUZZ: &[&[&str]] = &[TOOLCHAIN, &["g++"]];
 
 /// Needed to build RPM packages.
-pub(crate) const RPM: &[&[&str]] = &[TOOLCHAIN, &["rpm", "xz-utils", "git"]];
+pub(crate) const RPM: &[&[&str]] = &[TOOLCHAIN, &["rpm", "checkpolicy", "xz-utils", "git"]];
 
 /// Needed for a release, beside the compiler: its signatures, and each of its parts.
 pub(crate) const SIGNING: &[&str] = &["gnupg", "git"];
 pub(crate) const APT_REPOSITORY: &[&str] = &["apt-utils", "dpkg-dev"];
-pub(crate) const DNF_REPOSITORY: &[&str] = &["rpm", "createrepo-c"];
+pub(crate) const DNF_REPOSITORY: &[&str] = &["rpm", "checkpolicy", "createrepo-c"];
 pub(crate) const PACKAGE_LINTERS: &[&str] = &["lintian", "rpmlint"];
 pub(crate) const MANUAL: &[&str] = &["python3-venv", "mandoc"];
 
@@ -77,6 +77,8 @@ const HOSTS: &[&str] = &[
     "dbus-daemon",
     "passwd",
     "openssh-client",
+    "acl",
+    "libcap2-bin",
 ];
 
 /// Servers that the tests run as services.
@@ -95,8 +97,8 @@ const LINTERS: &[&str] = &["python3-venv", "shellcheck"];
 /// Needed to fetch axe-core if npm is not installed.
 pub(crate) const NPM: &[&[&str]] = &[&["npm"]];
 
-/// Shells for testing completions and formatters for testing manual pages.
-const READERS: &[&str] = &["rpm", "zsh", "fish", "groff-base", "mandoc"];
+/// The tools that build RPMs and their SELinux module, shells for testing completions, and formatters for testing manual pages.
+const READERS: &[&str] = &["rpm", "checkpolicy", "zsh", "fish", "groff-base", "mandoc"];
 
 /// Fails with a clear message unless run as root.
 pub(crate) fn need_root(why: &str) -> Result<()> {

@@ -12,6 +12,7 @@ pub mod open_files;
 pub mod packages;
 pub mod ping;
 pub mod process;
+pub mod selinux;
 pub mod systemd;
 pub mod ticks;
 

@@ -12,7 +12,7 @@ use model::rhel6_text::shell_word;
 use model::sentence;
 use node::service_files::Result;
 use node::service_files::messages::{ScanResponse, ScanTrigger};
-use node::service_files::version::changed;
+use node::service_files::version::{changed, with_attributes_of};
 
 use super::context::{Context, Proposal, lock};
 use super::local::normalize::ContentSummary;
@@ -64,7 +64,13 @@ fn undeclared(ctx: &Context, mut files: FileSet) -> FileSet {
 pub(super) async fn listing(ctx: &Context, reviewed: Option<FileSet>, is_asked: bool) -> Result<Listing> {
     let files = open_paths(ctx, reviewed, is_asked).await?;
     let linked = lock(&ctx.kept.proposed).as_ref().map(|kept| kept.linked.clone()).unwrap_or_default();
-    Ok(Listing { linked, tree: ctx.scanned(&files, |_, tree| Ok(tree)).await?, files, names: ctx.own_names() })
+    Ok(Listing {
+        linked,
+        tree: ctx.scanned(&files, |_, tree| Ok(tree)).await?,
+        has_attributes: true,
+        files,
+        names: ctx.own_names(),
+    })
 }
 
 pub(super) async fn meanings(
@@ -93,9 +99,10 @@ pub(super) async fn with(
     reviewed: Option<FileSet>,
     is_asked: bool,
 ) -> Result<(Vec<(String, DifferenceKind)>, BTreeSet<String>)> {
-    let Listing { files, linked, tree, names } =
+    let Listing { files, linked, tree, has_attributes, names } =
         ctx.ask(node, Question::Listing { reviewed: reviewed.clone(), is_asked }).await?;
     let disk = ctx.scanned(&files, |_, tree| Ok(tree)).await?;
+    let tree = with_attributes_of(&disk, &tree, |_| !has_attributes);
     let mut found = Vec::new();
     for paths in changed(&disk, &tree).chunks(PATHS_PER_QUESTION) {
         let question = Question::Meanings { reviewed: reviewed.clone(), paths: paths.to_vec(), names: ctx.own_names() };

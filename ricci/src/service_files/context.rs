@@ -29,6 +29,7 @@ use super::reviews::Reviews;
 use super::served::LoadedVersion;
 use crate::app::App;
 use crate::cluster::peers::places;
+use crate::control_socket::SocketError;
 
 const STATUS_WAIT: Duration = Duration::from_secs(10);
 /// Routine looks at many services share one status.
@@ -241,6 +242,7 @@ impl Context {
     pub(super) async fn test(&self) -> Result<Vec<Text>> {
         match self.app.rgmanager.ask(&SocketRequest::TestFiles { service: self.name.clone() }, TEST_WAIT).await {
             Ok(Reply::Failures { failures: Some(failures) }) => Ok(failures),
+            Err(SocketError::Told(what)) => Err(sentence!("their test has not checked {what}", what)),
             _ => Err(sentence!("their test has no result")),
         }
     }

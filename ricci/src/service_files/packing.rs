@@ -58,8 +58,8 @@ fn pack_served(replica: &mut Replica, ctx: &Context) -> Result<Option<Vec<Packed
         return Ok(None);
     }
     let served = replica.served();
-    let pack = |IncomingVersion { version, plan, .. }: &IncomingVersion| {
-        let entries = plan.take.iter().filter_map(|path| version.tree.get_key_value(path));
+    let pack = |IncomingVersion { version, tree, plan, .. }: &IncomingVersion| {
+        let entries = plan.take.iter().filter_map(|path| tree.get_key_value(path));
         Ok(PackedVersion {
             id: version.id().to_owned(),
             has_started: served.iter().any(|it| it.id == version.id() && it.usage == Usage::Started),
@@ -75,22 +75,26 @@ fn pack_files<'a>(
     read: impl Fn(&str, &Digest) -> Result<Vec<u8>>,
 ) -> Result<PackedFiles> {
     let mut files = PackedFiles::new();
-    for (path, FileEntry { content, mode, user, group }) in entries {
+    for (path, FileEntry { content, mode, user, group, attributes }) in entries {
         let (kind, base64) = match content {
             Content::Folder => (PackedKind::Folder, String::new()),
             Content::File { digest, .. } => (PackedKind::File, STANDARD.encode(read(path, digest)?)),
             Content::Link(target) => (PackedKind::Link(target.clone()), String::new()),
         };
-        files.insert(path.clone(), PackedFile { kind, mode: *mode, user: user.clone(), group: group.clone(), base64 });
+        let attributes = (!attributes.is_empty()).then(|| serde_json::json!(attributes));
+        files.insert(
+            path.clone(),
+            PackedFile { kind, mode: *mode, user: user.clone(), group: group.clone(), attributes, base64 },
+        );
     }
     Ok(files)
 }
 
-/// The tree and the contents of its files. `None`: one of them is not Base64.
+/// The tree and the contents of its files. `None`: one of them is not Base64, or has invalid attributes.
 fn unpack(files: PackedFiles) -> Option<(Tree, Vec<Vec<u8>>)> {
     let mut tree = Tree::new();
     let mut contents = Vec::new();
-    for (path, PackedFile { kind, mode, user, group, base64 }) in files {
+    for (path, PackedFile { kind, mode, user, group, attributes, base64 }) in files {
         let content = match kind {
             PackedKind::Folder => Content::Folder,
             PackedKind::Link(target) => Content::Link(target),
@@ -101,7 +105,8 @@ fn unpack(files: PackedFiles) -> Option<(Tree, Vec<Vec<u8>>)> {
                 content
             }
         };
-        tree.insert(path, FileEntry { content, mode, user, group });
+        let attributes = attributes.map(serde_json::from_value).transpose().ok()?.unwrap_or_default();
+        tree.insert(path, FileEntry { content, mode, user, group, attributes });
     }
     Some((tree, contents))
 }
@@ -128,12 +133,15 @@ fn unpack_versions(
             changed_count: 0,
             was_replaced: false,
         };
+        // An archive of an earlier release has no attributes.
+        let has_attributes = tree.values().any(|entry| !entry.attributes.is_empty());
         let version = Version {
             about,
             ancestors: Vec::new(),
             files: files.clone(),
             tree: Arc::new(tree),
             edited_from: Default::default(),
+            unknown_attributes: has_attributes.then(BTreeSet::new),
         };
         version.fits(files).then_some(version)
     };

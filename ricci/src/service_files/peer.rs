@@ -73,6 +73,9 @@ pub(super) struct Listing {
     /// Those of its paths to which only links lead.
     pub(super) linked: BTreeSet<String>,
     pub(super) tree: Arc<Tree>,
+    /// Earlier releases do not list capabilities and ACLs.
+    #[serde(default)]
+    pub(super) has_attributes: bool,
     pub(super) names: BTreeSet<String>,
 }
 

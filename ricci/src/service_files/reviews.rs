@@ -29,7 +29,7 @@ impl Reviews {
     /// A copy is no edit of this node.
     pub(super) fn note_copy(&mut self, taking: &IncomingVersion) {
         for (_, seen) in &mut self.0 {
-            copy_entries(&taking.version.tree, Arc::make_mut(seen), &taking.plan.take);
+            copy_entries(&taking.tree, Arc::make_mut(seen), &taking.plan.take);
         }
     }
 

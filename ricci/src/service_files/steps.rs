@@ -75,7 +75,7 @@ async fn differences(app: &Arc<App>, query: CompareFiles) -> Result<FileDifferen
         let mut replaced = match version {
             Some(id) => {
                 let kept = ctx.replica(move |replica, _| replica.version(&id)).await?;
-                changed(&tree, &kept.tree)
+                changed(&tree, &kept.tree_for(&tree))
             }
             None => Vec::new(),
         };

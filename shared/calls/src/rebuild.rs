@@ -43,6 +43,9 @@ pub struct PackedFile {
     /// By name, because nodes can have different numbers.
     pub user: String,
     pub group: String,
+    /// Its capabilities and ACLs, in a form that only ricci reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attributes: Option<serde_json::Value>,
     /// The contents of a regular file.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub base64: String,

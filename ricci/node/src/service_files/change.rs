@@ -10,10 +10,11 @@ use model::sentence;
 use model::sentence::Sentence;
 use serde::{Deserialize, Serialize};
 
-use super::accounts::{Accounts, GROUPS, USERS};
-use super::replace::{self, FolderEntry};
+use super::accounts::Accounts;
+use super::labels::NewPaths;
+use super::replace::{self, FolderEntry, LocalRights};
 use super::store::{StartMark, Store};
-use super::version::FileEntry;
+use super::version::{Content, FileEntry};
 use super::{Result, cannot_write, is_changing, random};
 
 const INTENT: &str = "change.json";
@@ -119,14 +120,14 @@ impl Store {
             go_on()?;
             return place.remove().map(|()| true).map_err(failed);
         };
-        let ids = (accounts.number(USERS, &to.user)?, accounts.number(GROUPS, &to.group)?);
+        let rights = LocalRights::of(path, to, accounts)?;
         if from.is_some_and(FileEntry::is_folder) {
             let open = place.enter().map_err(|error| failed(error.into()))?;
             go_on()?;
-            return replace::set_rights(&open, to, ids).map(|()| true).map_err(failed);
+            return rights.set(&open).map(|()| true).map_err(failed);
         }
         let bytes = to.digest().map(|digest| self.content(digest)).transpose()?.unwrap_or_default();
-        place.stage(to, &bytes, ids).map_err(failed)?;
+        place.stage(&to.content, &bytes, &rights).map_err(failed)?;
         go_on().inspect_err(|_| drop(place.unstage()))?;
         // An editor may have saved the file while the disk was synced.
         let is_unchanged = place.present(accounts)?.as_ref() == from;
@@ -138,11 +139,12 @@ impl Store {
     /// change must be undone.
     pub fn apply(&self, change: &FileChange, may_go_on: &dyn Fn() -> bool) -> Result<()> {
         let accounts = &mut Accounts::default();
-        for entry in change.paths.values().flatten().flatten() {
-            accounts.number(USERS, &entry.user).and(accounts.number(GROUPS, &entry.group))?;
+        for (path, entries) in &change.paths {
+            entries.iter().flatten().try_for_each(|entry| LocalRights::of(path, entry, accounts).map(drop))?;
         }
         let _lock = self.lock()?;
         self.save(INTENT, change)?;
+        let new = self.new_paths(change, false);
         for step in change.steps(false) {
             if !self.replace(step, accounts, may_go_on)? {
                 let was_folder = change.paths[step.0][0].as_ref().is_some_and(FileEntry::is_folder) && step.1.is_none();
@@ -153,7 +155,14 @@ impl Store {
                 });
             }
         }
-        Ok(())
+        new.label().map_err(|error| sentence!("cannot set SELinux labels: {error}", error = error.to_string()))
+    }
+
+    /// A link has no label to pass on to the file that replaces it.
+    fn new_paths(&self, change: &FileChange, is_undo: bool) -> NewPaths {
+        let is_new =
+            |(_, from, to): &Step<'_>| to.is_some() && from.is_none_or(|from| matches!(from.content, Content::Link(_)));
+        NewPaths::find(&self.root, change.steps(is_undo).into_iter().filter(is_new).map(|(path, ..)| path))
     }
 
     pub fn forget_intent(&self) -> Result<()> {
@@ -192,8 +201,13 @@ impl Store {
                 );
             }
             let accounts = &mut Accounts::default();
+            let new = self.new_paths(&change, true);
             for step in change.steps(true) {
                 self.replace(step, accounts, may_go_on)?;
+            }
+            // The start that may be waiting is better than none.
+            if let Err(error) = new.label() {
+                tracing::warn!("cannot set the SELinux labels of restored files: {error}");
             }
         }
         Ok(Some(change))

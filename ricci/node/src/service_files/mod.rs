@@ -1,8 +1,12 @@
 //! What ricci and rgmanager both need of the files that follow a service: the `store` with each `version`, and the
 //! `change` that ricci applies, and that either of them undoes. `replace` opens a path without following a link.
+//! A file has `attributes`, such as an `acl`, and gets its SELinux `labels` on each node.
 
 pub mod accounts;
+pub mod acl;
+pub mod attributes;
 pub mod change;
+mod labels;
 pub mod messages;
 pub mod replace;
 pub mod store;

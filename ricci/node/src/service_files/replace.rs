@@ -6,10 +6,12 @@ use std::io::{self, Read as _, Write as _};
 use std::os::fd::OwnedFd;
 use std::path::Path;
 
+use machine::selinux;
 use rustix::fs::{self, AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
 use super::accounts::{Accounts, GROUPS, USERS};
+use super::attributes::{EncodedAttributes, FileAttributes};
 use super::version::{BYTES_MAX, Content, Digest, FileEntry, STAGED};
 use super::{Result, cannot_read};
 
@@ -20,6 +22,33 @@ const READ: OFlags = OFlags::NOFOLLOW.union(OFlags::CLOEXEC).union(OFlags::NONBL
 pub struct FolderEntry<'a> {
     pub folder: &'a OwnedFd,
     pub path: &'a str,
+}
+
+/// The owner, mode and attributes of an entry, with the numbers that its accounts have on this node.
+pub(super) struct LocalRights {
+    user: Uid,
+    group: Gid,
+    mode: Mode,
+    attributes: EncodedAttributes,
+}
+
+impl LocalRights {
+    pub(super) fn of(path: &str, entry: &FileEntry, accounts: &mut Accounts) -> Result<Self> {
+        Ok(Self {
+            user: Uid::from_raw(accounts.number(USERS, &entry.user)?),
+            group: Gid::from_raw(accounts.number(GROUPS, &entry.group)?),
+            mode: Mode::from_raw_mode(entry.mode),
+            attributes: entry.attributes.encode(path, entry.mode, accounts)?,
+        })
+    }
+
+    /// The mode comes last. Its bits for the group may be the mask of an ACL, which the group itself must never get.
+    pub(super) fn set(&self, open: &OwnedFd) -> io::Result<()> {
+        fs::fchown(open, Some(self.user), Some(self.group))?;
+        self.attributes.write(open)?;
+        fs::fchmod(open, self.mode)?;
+        Ok(fs::fsync(open)?)
+    }
 }
 
 fn enter(folder: &OwnedFd, name: &str) -> rustix::io::Result<OwnedFd> {
@@ -99,28 +128,37 @@ impl FolderEntry<'_> {
         let content = content.map_err(|error| cannot_read(self.path, error))?;
         let user = accounts.name(USERS, stat.st_uid)?;
         let group = accounts.name(GROUPS, stat.st_gid)?;
-        Ok(Some(FileEntry { content, mode: stat.st_mode & 0o7777, user, group }))
+        let attributes = match content {
+            Content::Link(_) => FileAttributes::default(),
+            Content::Folder | Content::File { .. } => {
+                let open = self.open().map_err(|error| cannot_read(self.path, error))?;
+                FileAttributes::read(open, self.path, accounts)?
+            }
+        };
+        Ok(Some(FileEntry { content, mode: stat.st_mode & 0o7777, user, group, attributes }))
     }
 
-    /// Writes an entry under another name, with its final rights.
-    pub(super) fn stage(&self, entry: &FileEntry, bytes: &[u8], ids: (u32, u32)) -> io::Result<()> {
+    /// Writes an entry under another name, with its final rights. A file gets the SELinux label of the one that it
+    /// replaces.
+    pub(super) fn stage(&self, content: &Content, bytes: &[u8], rights: &LocalRights) -> io::Result<()> {
         self.unstage()?;
-        match &entry.content {
+        match content {
             Content::Folder => {
                 fs::mkdirat(self.folder, STAGED, Mode::RWXU)?;
-                set_rights(&enter(self.folder, STAGED)?, entry, ids)
+                rights.set(&enter(self.folder, STAGED)?)
             }
             Content::File { .. } => {
                 let new = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
                 let mut file = File::from(fs::openat(self.folder, STAGED, new, Mode::RUSR)?);
                 file.write_all(bytes)?;
-                set_rights(&file.into(), entry, ids)
+                if let Ok(replaced) = self.open() {
+                    selinux::copy_label(replaced, &file)?;
+                }
+                rights.set(&file.into())
             }
             Content::Link(target) => {
                 fs::symlinkat(target, self.folder, STAGED)?;
-                let user = Some(Uid::from_raw(ids.0));
-                let group = Some(Gid::from_raw(ids.1));
-                Ok(fs::chownat(self.folder, STAGED, user, group, AtFlags::SYMLINK_NOFOLLOW)?)
+                Ok(fs::chownat(self.folder, STAGED, Some(rights.user), Some(rights.group), AtFlags::SYMLINK_NOFOLLOW)?)
             }
         }
     }
@@ -148,10 +186,4 @@ fn unlink(folder: &OwnedFd, name: &str) -> io::Result<()> {
         other => other,
     };
     if matches!(removed, Err(Errno::NOENT | Errno::NOTEMPTY)) { Ok(()) } else { Ok(removed?) }
-}
-
-pub(super) fn set_rights(open: &OwnedFd, entry: &FileEntry, (user, group): (u32, u32)) -> io::Result<()> {
-    fs::fchown(open, Some(Uid::from_raw(user)), Some(Gid::from_raw(group)))?;
-    fs::fchmod(open, Mode::from_raw_mode(entry.mode))?;
-    Ok(fs::fsync(open)?)
 }

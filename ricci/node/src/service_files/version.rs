@@ -1,6 +1,7 @@
 //! A version: the state of all files of a service, and the versions from which it descends. Clocks decide nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -9,6 +10,8 @@ use model::conf::services::service_files::{FileSet, is_plain, matches};
 use model::sentence;
 use model::sentence::Sentence;
 use serde::{Deserialize, Serialize};
+
+use super::attributes::FileAttributes;
 
 pub const FILES_MAX: usize = 5000;
 pub const BYTES_MAX: u64 = 16 << 20;
@@ -57,6 +60,8 @@ pub struct FileEntry {
     /// By name, because nodes can have different numbers.
     pub user: String,
     pub group: String,
+    #[serde(default, skip_serializing_if = "FileAttributes::is_empty")]
+    pub attributes: FileAttributes,
 }
 
 impl FileEntry {
@@ -85,6 +90,10 @@ pub struct Version {
     pub tree: Arc<Tree>,
     /// The last contents from which each file was edited. Those of a node's own variant of the file are not among them.
     pub edited_from: BTreeMap<String, Vec<Digest>>,
+    /// The paths that have had no attributes since a release that did not record them. That release may have dropped
+    /// them, so each node keeps its own. `None`: all paths, because such a release has made or stored this version.
+    #[serde(default)]
+    pub unknown_attributes: Option<BTreeSet<String>>,
 }
 
 pub fn is_leftover(folder: &str, name: &str) -> bool {
@@ -126,6 +135,25 @@ pub fn copy_entries(from: &Tree, to: &mut Tree, paths: &[String]) {
     }
 }
 
+/// A tree in which the paths with unknown attributes have those on a disk. A new path has what it would inherit.
+pub fn with_attributes_of(disk: &Tree, tree: &Arc<Tree>, is_unknown: impl Fn(&str) -> bool) -> Arc<Tree> {
+    let mut filled = Arc::clone(tree);
+    for (path, entry) in tree.iter().filter(|(path, _)| is_unknown(path)) {
+        let attributes = match (&entry.content, disk.get(path)) {
+            (Content::Link(_), _) => continue,
+            (content, Some(own)) if discriminant(content) == discriminant(&own.content) => own.attributes.clone(),
+            _ => {
+                let folder = path.rsplit_once('/').and_then(|(folder, _)| filled.get(folder));
+                folder.map(|folder| folder.attributes.inherited(entry.is_folder())).unwrap_or_default()
+            }
+        };
+        if attributes != entry.attributes {
+            Arc::make_mut(&mut filled).insert(path.clone(), FileEntry { attributes, ..entry.clone() });
+        }
+    }
+    filled
+}
+
 pub fn number_of(id: &str) -> u32 {
     id.split('-').next().and_then(|number| number.parse().ok()).unwrap_or_default()
 }
@@ -137,6 +165,15 @@ impl Version {
 
     pub fn number(&self) -> u32 {
         number_of(self.id())
+    }
+
+    pub fn has_unknown_attributes(&self, path: &str) -> bool {
+        self.unknown_attributes.as_ref().map_or_else(|| self.tree.contains_key(path), |paths| paths.contains(path))
+    }
+
+    /// The files that a node with this disk has after it has taken the version.
+    pub fn tree_for(&self, disk: &Tree) -> Arc<Tree> {
+        with_attributes_of(disk, &self.tree, |path| self.has_unknown_attributes(path))
     }
 
     /// Whether it is that version, or a descendant of it.

@@ -65,7 +65,13 @@ mod tests {
 
     #[test]
     fn only_a_file_that_never_rests_is_left_out() {
-        let entry = |mode| FileEntry { content: Content::Folder, mode, user: String::new(), group: String::new() };
+        let entry = |mode| FileEntry {
+            content: Content::Folder,
+            mode,
+            user: String::new(),
+            group: String::new(),
+            attributes: Default::default(),
+        };
         let begun = Instant::now();
         let mut edits = Edits::new(Arc::default(), begun);
         for (second, [site, status], have_ended, restless) in [

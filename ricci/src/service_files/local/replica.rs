@@ -66,6 +66,8 @@ pub struct Replica {
 #[derive(Debug, Clone)]
 pub struct IncomingVersion {
     pub version: Arc<Version>,
+    /// That of the version, with this node's attributes where the version has no record of them.
+    pub tree: Arc<Tree>,
     pub plan: Plan,
     files: FileSet,
     pub(super) disk: Arc<Tree>,
@@ -106,7 +108,11 @@ impl Replica {
 
     /// The paths that were edited since the current version. `None`: no new version is due.
     pub fn edits(&self, files: &FileSet, disk: &Arc<Tree>) -> Option<Vec<String>> {
-        let is_same = self.current().is_some_and(|current| current.files == *files) && self.state.own == *disk;
+        let has_attributes = |current: &Version| {
+            disk.iter().all(|(path, entry)| entry.attributes.is_empty() || !current.has_unknown_attributes(path))
+        };
+        let is_same = self.current().is_some_and(|current| current.files == *files && has_attributes(&current))
+            && self.state.own == *disk;
         (!is_same).then(|| changed(&self.state.own, disk))
     }
 
@@ -193,6 +199,16 @@ impl Replica {
         all
     }
 
+    /// Those of the next version. Attributes are known from the moment at which this node has seen some.
+    fn unknown_attributes(&self, disk: &Tree) -> BTreeSet<String> {
+        let Some(current) = &self.state.current else { return BTreeSet::new() };
+        let has_none = |tree: &Tree, path: &str| tree.get(path).is_none_or(|entry| entry.attributes.is_empty());
+        let is_unknown = |path: &&String| {
+            current.has_unknown_attributes(path) && has_none(disk, path) && has_none(&self.state.own, path)
+        };
+        disk.keys().filter(is_unknown).cloned().collect()
+    }
+
     /// Deletes what neither a kept version nor `offered` needs. Nothing is deleted if a version cannot be read.
     pub fn prune(&self, offered: Option<&Version>) {
         let digests = |version: &Version| -> Vec<String> {
@@ -217,8 +233,14 @@ impl Replica {
     ) -> Result<Arc<Version>> {
         self.save_contents(disk.iter())?;
         self.confirm_fallback()?;
+        let unknown_attributes = self.unknown_attributes(&disk);
         let is_enough = |current: &Arc<Version>| {
-            current.files == *files && current.tree == disk && others.iter().all(|other| current.includes(other))
+            let has_lost_attributes =
+                |path: &String| current.has_unknown_attributes(path) && !unknown_attributes.contains(path);
+            current.files == *files
+                && current.tree == disk
+                && !disk.keys().any(has_lost_attributes)
+                && others.iter().all(|other| current.includes(other))
         };
         if let Some(current) = self.current().filter(is_enough) {
             return self.save(State { own: disk, ..self.state.clone() }).map(|()| current);
@@ -238,6 +260,7 @@ impl Replica {
             files: files.clone(),
             tree: Arc::clone(&disk),
             edited_from: self.edited_from(&disk),
+            unknown_attributes: Some(unknown_attributes),
         });
         self.save(State { current: Some(Arc::clone(&version)), own: disk, ..self.with(&version)? })?;
         self.prune(None);
@@ -291,11 +314,14 @@ impl Replica {
                 _ => likeness,
             })
         };
+        let tree = version.tree_for(&disk);
         let base = self.state.current.as_deref().filter(|_| forced.is_none());
-        let mut plan = rules::plan(&disk, base, &version, likeness)?;
+        let base = base.map(|base| rules::with_shared_attributes(base, &disk, &tree));
+        let offered = Version { tree: Arc::clone(&tree), ..Version::clone(&version) };
+        let mut plan = rules::plan(&disk, base.as_ref(), &offered, likeness)?;
         // An earlier version can have paths that are no longer declared.
         plan.take.retain(|path| files.covers(path));
-        Ok(IncomingVersion { version, plan, files: files.clone(), disk })
+        Ok(IncomingVersion { version, tree, plan, files: files.clone(), disk })
     }
 
     /// Keeps the node's files as they are, unless an ancestor of the new version has all that it replaces.
@@ -328,6 +354,7 @@ impl Replica {
             files: files.clone(),
             tree: Arc::clone(disk),
             edited_from: BTreeMap::new(),
+            unknown_attributes: Some(BTreeSet::new()),
         })?)?;
         Ok(id)
     }
@@ -335,8 +362,7 @@ impl Replica {
     /// Writes the files. `complete` or `Store::undo` must follow, and after an error only the latter.
     pub fn apply(&mut self, taking: &IncomingVersion, at: Time, may_go_on: &dyn Fn() -> bool) -> Result<FileChange> {
         self.keep_replaced(taking, at)?;
-        let both =
-            |path: &String| (path.clone(), [&taking.disk, &taking.version.tree].map(|tree| tree.get(path).cloned()));
+        let both = |path: &String| (path.clone(), [&taking.disk, &taking.tree].map(|tree| tree.get(path).cloned()));
         let change = FileChange { id: random(), paths: taking.plan.take.iter().map(both).collect() };
         self.store.apply(&change, may_go_on).map(|()| change)
     }
@@ -366,12 +392,13 @@ impl Replica {
     pub fn install(&mut self, version: Arc<Version>, at: Time) -> Result<FileChange> {
         let files = version.files.clone();
         let disk = self.scan(&files)?;
-        let plan = Plan { take: changed(&disk, &version.tree), ..Plan::default() };
+        let tree = version.tree_for(&disk);
+        let plan = Plan { take: changed(&disk, &tree), ..Plan::default() };
         self.state = State { kept: std::mem::take(&mut self.state.kept), ..State::default() };
         let change = if plan.take.is_empty() {
             FileChange { id: random(), paths: BTreeMap::new() }
         } else {
-            self.apply(&IncomingVersion { version, plan, files, disk }, at, &|| true)?
+            self.apply(&IncomingVersion { version, tree, plan, files, disk }, at, &|| true)?
         };
         self.save(State { change: change.id, ..self.state.clone() })?;
         self.store.forget_intent().map(|()| change)
@@ -379,7 +406,12 @@ impl Replica {
 
     /// Takes a version that changes no file.
     pub fn adopt(&mut self, IncomingVersion { version, disk, .. }: &IncomingVersion) -> Result<()> {
-        if self.current().is_some_and(|current| current.id() == version.id()) && self.state.own == *disk {
+        // An earlier release has stored the same version without its attributes.
+        let is_same = |current: Arc<Version>| {
+            current.id() == version.id()
+                && (current.unknown_attributes.is_some() || version.unknown_attributes.is_none())
+        };
+        if self.current().is_some_and(is_same) && self.state.own == *disk {
             return Ok(());
         }
         self.save(State { current: Some(Arc::clone(version)), own: Arc::clone(disk), ..self.with(version)? })

@@ -1,7 +1,7 @@
 //! The one comparison of two nodes' files, and what a standby does with the version of its owner. Pure.
 
 use model::conf::services::service_files::{FileSet, is_within};
-use node::service_files::version::{Content, FileEntry, Tree, Version, changed};
+use node::service_files::version::{Content, FileEntry, Tree, Version, changed, with_attributes_of};
 
 use super::normalize::ContentSummary;
 
@@ -25,7 +25,9 @@ pub enum DifferenceKind {
 pub type PathState<'a> = (Option<&'a FileEntry>, ContentSummary);
 
 pub fn compare((one, own): PathState<'_>, (other, their): PathState<'_>) -> DifferenceKind {
-    let rights = |entry: &FileEntry| (entry.digest().is_some(), entry.mode, entry.user.clone(), entry.group.clone());
+    let rights = |entry: &FileEntry| {
+        (entry.digest().is_some(), entry.mode, entry.user.clone(), entry.group.clone(), entry.attributes.clone())
+    };
     let differs = own.settings != their.settings;
     if own.is_marked || their.is_marked {
         DifferenceKind::Marked
@@ -69,6 +71,16 @@ impl Plan {
     pub fn is_whole(&self) -> bool {
         self.conflict.is_none() && self.held.is_empty()
     }
+}
+
+/// The version that a node has, with those attributes of its disk that the version has no record of. They are no edit,
+/// unless the offered tree would replace them with others.
+pub fn with_shared_attributes(base: &Version, disk: &Tree, offered: &Tree) -> Version {
+    let is_kept = |path: &str| {
+        disk.get(path).zip(offered.get(path)).is_none_or(|(own, their)| own.attributes == their.attributes)
+    };
+    let is_shared = |path: &str| base.has_unknown_attributes(path) && disk.contains_key(path) && is_kept(path);
+    Version { tree: with_attributes_of(disk, &base.tree, is_shared), ..base.clone() }
 }
 
 /// `base`: the version that the node has. `likeness` compares a path on its disk with an entry of a version.

@@ -246,6 +246,54 @@ fn edits_follow_the_service_and_none_is_lost() {
     start_on_an_unfinished_copy(cluster);
 }
 
+/// A server without root: it needs a capability for its port, and an ACL for its page.
+const SHOP: &str = r"useradd -u 200$(hostname | tr -d a-z) shop; mkdir -p /opt/shop/www; cp /bin/busybox /opt/shop/busybox
+    printf '[Service]\nUser=shop\nExecStart=/opt/shop/busybox httpd -f -p 81 -h /opt/shop/www\n' >/etc/systemd/system/shop.service
+    systemctl daemon-reload";
+
+#[test]
+fn server_that_needs_a_capability_and_an_acl_starts_on_the_other_node() {
+    let mut cluster = boot(&["acl", "busybox", "libcap2-bin"]);
+    [1, 2].into_iter().for_each(|host| drop(sh(&cluster, host, SHOP)));
+    sh(&cluster, 2, "timeout 5 runuser -u shop -- /opt/shop/busybox httpd -fp 81 2>&1 | grep denied");
+    let setcap = "setcap cap_net_bind_service=ep /opt/shop/busybox";
+    sh(&cluster, 1, &format!("{setcap}; cd /opt/shop/www; printf first >index.html"));
+    cluster.options.rm = format!(
+        "<service name='web' autostart='0'><ip address='{SERVICE_ADDRESS}/24'/><systemd unit='shop.service'/></service>"
+    );
+    cluster.put_conf(1, 2).unwrap();
+    let cluster = &cluster;
+    shows(cluster, 1, "clusvcadm -e web -m node1", "is now running on node1");
+    sh(cluster, 1, "ccs -h node1 -p westos --syncfiles web paths=/opt/shop from=node1");
+
+    // A new release, and a page that only the ACL of its folder opens to the server.
+    sh(
+        cluster,
+        1,
+        &format!(
+            "cd /opt/shop; cp busybox new; echo 2 >>new; mv new busybox; {setcap}
+            setfacl -dm u:shop:r,g::-,o::- www; rm www/index.html; printf second >www/index.html"
+        ),
+    );
+    arrives(cluster, "cat /opt/shop/www/index.html", "second");
+    sh(cluster, 2, "! runuser -u nobody -g root cat /opt/shop/www/index.html");
+    cut_power(cluster, 1);
+    serves(cluster, 2, "second");
+
+    // Only attributes change, and the former owner has them after a move.
+    sh(cluster, 2, "cd /opt/shop; setcap cap_net_bind_service,cap_net_raw=ep busybox; setfacl -dm u:daemon:r www");
+    shows(cluster, 1, "getcap /opt/shop/busybox", "cap_net_raw");
+    let listing = "cd /opt/shop; getcap busybox; getfacl www www/index.html";
+    shows(cluster, 1, listing, &sh(cluster, 2, listing));
+    sh(cluster, 2, "clusvcadm -r web -m node1");
+    serves(cluster, 1, "second");
+
+    sh(cluster, 1, "useradd auditor; setfacl -m u:auditor:r /opt/shop/www/index.html");
+    shows(cluster, 1, PROBLEMS, "the user or group auditor does not exist");
+    sh(cluster, 2, "useradd auditor");
+    shows(cluster, 1, PROBLEMS, "No problems.");
+}
+
 #[test]
 fn corosync_key_alone_gives_no_files_and_members_get_them_from_any_address() {
     let options = ClusterOptions { rm: String::new(), token_ms: 10_000, ..ClusterOptions::web(3) };

@@ -5,7 +5,15 @@ use calls::rebuild::PackedFile;
 use super::*;
 
 fn entry(kind: PackedKind, contents: &[u8]) -> PackedFile {
-    PackedFile { kind, mode: 0o640, user: "root".into(), group: "www-data".into(), base64: STANDARD.encode(contents) }
+    let attributes = Some(serde_json::json!({ "capabilities": "AQAAAgAEAAAAAAAAAAAAAAAAAAA=" }));
+    PackedFile {
+        kind,
+        mode: 0o640,
+        user: "root".into(),
+        group: "www-data".into(),
+        attributes,
+        base64: STANDARD.encode(contents),
+    }
 }
 
 pub(in crate::ccs::rebuild) fn sample(conf: &str) -> ClusterArchive {

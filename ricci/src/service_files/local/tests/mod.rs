@@ -1,5 +1,7 @@
 //! Three nodes in temporary folders, with the real rules, store and writes.
 
+mod attributes;
+
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
