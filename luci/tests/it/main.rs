@@ -15,6 +15,8 @@ mod health;
 mod history;
 mod language;
 mod manual;
+#[path = "../../../tests/offline.rs"]
+mod offline;
 mod overview;
 mod reference;
 #[path = "../../../tests/sample.rs"]

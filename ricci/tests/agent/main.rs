@@ -25,3 +25,5 @@ mod why;
 
 #[path = "../../../luci/tests/it/support/kept_api.rs"]
 mod kept_api;
+#[path = "../../../tests/offline.rs"]
+mod offline;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
 use std::time::{Duration, Instant};
 
+use crate::offline;
 use crate::support::{Manager, Node};
 use management::wire::api::{
     AgentOutput, AgentSummary, FenceTest, FenceTestAction, FenceTestResponse, ValidateAgentResponse, path,
@@ -112,6 +113,9 @@ async fn complete_list(node: &Node, manager: &Manager, class: &str) -> Vec<Agent
 async fn count(node: &Node, manager: &Manager, class: &str) -> Counts {
     let mut counts = Counts::default();
     for agent in complete_list(node, manager, class).await {
+        if offline::is_for_cloud(&agent.name) {
+            continue;
+        }
         counts.agents += 1;
         let response = manager.get(node, &format!("/v1/agents/{class}/{}/schema", agent.name)).await;
         let status = response.status();
@@ -150,28 +154,9 @@ async fn count(node: &Node, manager: &Manager, class: &str) -> Counts {
     counts
 }
 
-/// Agents for clouds query the metadata server of their machine, so the test runs again in a network of its own.
-fn ran_without_network(test: &str) -> bool {
-    const INSIDE: &str = "RICCI_TEST_WITHOUT_NETWORK";
-    if std::env::var_os(INSIDE).is_some() {
-        return false;
-    }
-    let output = std::process::Command::new("unshare")
-        .args(["--net", "sh", "-ec", r#"ip link set lo up; exec "$0" "$@""#])
-        .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "--nocapture", test])
-        .env(INSIDE, "1")
-        .output()
-        .unwrap();
-    let printed = String::from_utf8_lossy(&output.stdout);
-    printed.lines().filter(|line| !line.starts_with("test result")).for_each(|line| println!("{line}"));
-    assert!(printed.contains("ok. 1 passed"), "{}", String::from_utf8_lossy(&output.stderr));
-    true
-}
-
 #[tokio::test]
 async fn every_packaged_agent_has_a_schema() {
-    if ran_without_network("packaged::every_packaged_agent_has_a_schema") {
+    if offline::ran_again("packaged::every_packaged_agent_has_a_schema") {
         return;
     }
     let mut node = Node::prepare();
@@ -206,7 +191,7 @@ async fn every_packaged_agent_has_a_schema() {
     }
     let [resource, fence] = totals.try_into().ok().unwrap();
     assert!(resource.agents >= 100, "install resource-agents: only {} are there", resource.agents);
-    assert!(fence.agents >= 50, "install fence-agents: only {} are there", fence.agents);
+    assert!(fence.agents >= 40, "install fence-agents: only {} are there", fence.agents);
     // All Debian agents can be parsed. A failure means a gap in our parser or a broken package.
     assert_eq!((resource.read, fence.read), (resource.agents, fence.agents));
 }

@@ -169,6 +169,7 @@ fn finish(process: &mut Process, arguments: &[&str], socket: &std::path::Path, t
         .env("HOME", socket.with_file_name("."))
         .env("COROSYNC_STATE_DIR", socket.with_file_name("."))
         .env("RICCI_COROSYNC_DIR", socket.with_file_name("."))
+        .env("RICCI_FENCE_DIR", socket.with_file_name("."))
         .env("TZ", "UTC")
         .env("SUDO_USER", "alice")
         .stdin(Stdio::piped())

@@ -23,3 +23,5 @@ mod transcripts;
 
 #[path = "../agent/support.rs"]
 mod agent_support;
+#[path = "../../../tests/offline.rs"]
+mod offline;

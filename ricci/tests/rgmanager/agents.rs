@@ -167,6 +167,9 @@ async fn migration_passes_the_peer_to_each_side() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_packaged_dummy_agent_starts_is_seen_running_and_stops() {
+    if crate::offline::ran_again("agents::the_packaged_dummy_agent_starts_is_seen_running_and_stops") {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let (give, mut results) = mpsc::channel(16);
     let runs = Runs::new(SystemPaths::default(), None, give);

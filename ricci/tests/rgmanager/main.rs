@@ -18,3 +18,5 @@ mod verdict;
 
 #[path = "../agent/never.rs"]
 mod never;
+#[path = "../../../tests/offline.rs"]
+mod offline;

@@ -3,7 +3,6 @@
 //! intended configuration. Screenshots of every step go to `target/screenshots/building`.
 
 use std::path::PathBuf;
-use std::process::Command;
 
 use crate::fake::Fake;
 use crate::support::console::PATIENCE;
@@ -16,7 +15,7 @@ use thirtyfour::prelude::*;
 const AGENTS: [&str; 3] = ["IPaddr2", "Filesystem", "apache"];
 
 fn told_by(agent: &str) -> String {
-    let mut command = Command::new(format!("/usr/lib/ocf/resource.d/heartbeat/{agent}"));
+    let mut command = crate::offline::command(format!("/usr/lib/ocf/resource.d/heartbeat/{agent}"));
     let output = command.arg("meta-data").env("OCF_ROOT", "/usr/lib/ocf").output().expect("install resource-agents");
     String::from_utf8(output.stdout).expect("text")
 }

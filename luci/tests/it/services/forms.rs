@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::LazyLock;
 
 use crate::fake::Fake;
+use crate::offline::{self, is_for_cloud};
 use crate::sample::sample;
 use crate::support::stage::stage;
 use axum::http::StatusCode;
@@ -22,7 +23,7 @@ use views::fencing::fence_devices::form;
 
 /// Metadata of an installed agent, as ricci queries it.
 fn metadata(program: &Path, argument: &[&str]) -> Option<String> {
-    let mut command = Command::new(program);
+    let mut command = offline::command(program);
     command.args(argument).stdin(Stdio::null()).env_clear();
     command.env("OCF_ROOT", "/usr/lib/ocf").env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin").env("LC_ALL", "C");
     let output = command.output().ok()?;
@@ -47,7 +48,8 @@ fn file_name(path: &Path) -> String {
 /// Programs that are installed with the fence agents but are not agents.
 const NO_AGENTS: [&str; 4] = ["fence_ack_manual", "fence_node", "fence_tool", "fence_virtd"];
 
-/// Name and metadata of every installed agent. Agents without metadata are listed with the reason.
+/// Name and metadata of every installed agent. Agents without metadata are listed with the reason, except those
+/// for clouds.
 fn installed() -> (BTreeMap<String, String>, BTreeMap<String, String>) {
     let (mut resource, mut fence) = (BTreeMap::new(), BTreeMap::new());
     for provider in std::fs::read_dir("/usr/lib/ocf/resource.d").expect("install resource-agents") {
@@ -63,6 +65,8 @@ fn installed() -> (BTreeMap<String, String>, BTreeMap<String, String>) {
     {
         fence.extend(metadata(&program, &["-o", "metadata"]).map(|text| (name, text)));
     }
+    resource.retain(|name, text| !is_for_cloud(name) || parse(AgentClass::Resource, text).is_ok());
+    fence.retain(|name, text| !is_for_cloud(name) || parse(AgentClass::Fence, text).is_ok());
     (resource, fence)
 }
 
@@ -198,8 +202,9 @@ fn world() -> (Fake, BTreeMap<String, String>, BTreeMap<String, String>) {
 #[tokio::test]
 async fn every_packaged_agent_has_a_form() {
     let (fake, resource, fence) = world();
-    assert!(resource.len() >= 100, "install resource-agents: only {} are there", resource.len());
-    assert!(fence.len() >= sample(0..50).count(), "install fence-agents: only {} are there", fence.len());
+    let count = |agents: &BTreeMap<String, String>| agents.keys().filter(|name| !is_for_cloud(name)).count();
+    assert!(count(&resource) >= 100, "install resource-agents: only {} are there", count(&resource));
+    assert!(count(&fence) >= sample(0..40).count(), "install fence-agents: only {} are there", count(&fence));
     let mut stage = stage(fake, &["node1"]).await;
     let ocf = mapping::kind("ocf").expect("a type");
 

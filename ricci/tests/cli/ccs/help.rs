@@ -41,7 +41,7 @@ fn typed(line: &str) -> CommandOutput {
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("ccs() {{ \"$0\" \"$@\"; }}\n{line}"), env!("CARGO_BIN_EXE_ccs")]);
     shell.envs([("HOME", "."), ("CLUSTER_CONF", "./cluster.conf"), ("RGMANAGER_SOCKET", "none")]);
-    shell.env("RICCI_COROSYNC_DIR", ".");
+    shell.envs([("RICCI_COROSYNC_DIR", "."), ("RICCI_FENCE_DIR", ".")]);
     let done = shell.current_dir(folder.path()).stdin(Stdio::null()).output().unwrap();
     let [out, err] = [done.stdout, done.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     CommandOutput { out, err, code: done.status.code().unwrap() }

@@ -26,6 +26,7 @@ impl User {
         let mut child = Command::new(env!("CARGO_BIN_EXE_ccs"))
             .args(arguments)
             .env("HOME", self.home.path())
+            .env("RICCI_FENCE_DIR", self.home.path())
             .env("SUDO_USER", "alice")
             .env("RGMANAGER_SOCKET", self.home.path().join("rgmanager.sk"))
             .env("CLUSTER_CONF", self.home.path().join("cluster.conf"))

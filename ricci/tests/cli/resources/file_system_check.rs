@@ -68,7 +68,8 @@ no direct I/O: 0 0
 #[test]
 fn only_faults_that_another_node_can_avoid_fail_the_check() {
     let check = Path::new(env!("CARGO_MANIFEST_DIR")).join("rgmanager/src/resources/file_system_check.sh");
-    let output = Command::new("unshare").args(["--mount", "sh", "-euc", SCRIPT]).env("check", check).output().unwrap();
+    let output =
+        Command::new("unshare").args(["--net", "--mount", "sh", "-euc", SCRIPT]).env("check", check).output().unwrap();
     let printed = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
     assert_eq!(printed, (EXPECTED.to_owned(), String::new()));
 }
