@@ -1,5 +1,5 @@
 //! The alarms of replicated folders: one that is full or has no service, files that went to its mount point instead,
-//! and a DRBD that cannot run it. Also empties the mount point on the standby.
+//! and a DRBD that cannot run it, or any other `<drbd>`. Also empties the mount point on the standby.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -63,7 +63,8 @@ pub(super) async fn watch(mut observer: Observer) -> Option<()> {
 
 async fn of_module(node: &NodeName) -> Option<Fault> {
     let version = folders::unsupported_drbd().await?;
-    let cause = sentence!("{node} has DRBD {version}, with which no replicated folder starts", node, version);
+    let cause =
+        sentence!("{node} has DRBD {version}, with which no replicated folder or DRBD resource starts", node, version);
     Some((cause, sentence!("Remove that module, and use DRBD 8.4 of the Linux kernel."), None))
 }
 

@@ -128,6 +128,21 @@ fn drbd_9_that_is_only_installed_is_refused_and_a_problem() -> Result<()> {
 }
 
 #[test]
+fn drbd_9_under_an_imported_resource_fails_the_checks_of_its_node() -> Result<()> {
+    let mut folder = LoopFolder::boot(None)?;
+    [1, 2].into_iter().try_for_each(|host| folder.hosts().sh(host, "touch /etc/drbd.d/files.res").map(drop))?;
+    folder.cluster.options.rm =
+        "<service name='files' autostart='0'><drbd name='r0' resource='files'/></service>".into();
+    folder.cluster.put_conf(1, 2)?;
+    let hosts = folder.hosts();
+    hosts.shows(1, "clusvcadm -e files -m node1", "is now running on node1")?;
+    ensure!(!hosts.sh(1, "clustat --ready --try || true")?.contains("DRBD 9"));
+    hosts.sh(2, "sed -i s/8.4.11/9.2.0/ /run/drbd /usr/sbin/drbdadm")?;
+    hosts.shows(1, "clustat --ready --try", "DRBD 9.2.0 is not supported")?;
+    hosts.shows(1, "clustat --problems", "node2 has DRBD 9.2.0")
+}
+
+#[test]
 fn earlier_configuration_is_refused() -> Result<()> {
     let folder = replicated()?;
     let hosts = folder.hosts();
