@@ -25,6 +25,7 @@ BuildRequires:  gcc
 BuildRequires:  corosynclib-devel >= 3.1
 BuildRequires:  pam-devel
 %endif
+BuildRequires:  checkpolicy
 Requires(pre):  shadow-utils
 Requires:       systemd
 
@@ -144,6 +145,8 @@ done
 for service in luci ricci; do
     put 644 "packaging/firewalld/$service.xml" "/usr/lib/firewalld/services/$service.xml"
 done
+mkdir -p %{buildroot}%{_datadir}/selinux/packages
+checkmodule -M -m -C -o %{buildroot}%{_datadir}/selinux/packages/luci_ricci.cil packaging/selinux/luci_ricci.te
 put 644 packaging/pam.d/ricci %{_sysconfdir}/pam.d/ricci
 for agent in packaging/agents/*; do
     put 755 "$agent" "/usr/lib/ocf/resource.d/ricci/${agent##*/}"
@@ -185,6 +188,7 @@ put 644 packaging/firewalld/cluster-witness.xml /usr/lib/firewalld/services/clus
 /usr/lib/systemd/system/drbd@.service.d
 /usr/lib/firewalld/services/ricci.xml
 /usr/lib/ocf/resource.d/ricci
+%attr(644, root, root) %{_datadir}/selinux/packages/luci_ricci.cil
 %config(noreplace) %{_sysconfdir}/pam.d/ricci
 
 %files -n heartbeat-compat -f %{_topdir}/heartbeat-compat.files
@@ -299,6 +303,15 @@ fi
 %postun -n ricci
 if [ $1 -ge 1 ] && [ -x /usr/lib/systemd/systemd-update-helper ]; then
     /usr/lib/systemd/systemd-update-helper mark-restart-system-units ricci.service || :
+fi
+if [ $1 -eq 0 ] && [ -e /etc/selinux/config ] && [ -x /usr/sbin/semodule ]; then
+    semodule --priority=200 --remove=luci_ricci >/dev/null || :
+fi
+
+%posttrans -n ricci
+# At the end, because the same transaction may install the policy. If it fails, the preview of backups still warns.
+if [ -e /etc/selinux/config ] && [ -x /usr/sbin/semodule ]; then
+    semodule --priority=200 --install=%{_datadir}/selinux/packages/luci_ricci.cil || :
 fi
 
 %changelog

@@ -142,9 +142,7 @@ mod tests {
     use crate::packaging::deb;
     use crate::run::output;
 
-    /// `None` if rpmbuild is not installed.
-    fn package_fake_programs() -> Option<Vec<String>> {
-        output("rpmbuild", &["--version"]).ok()?;
+    fn package_fake_programs() -> Vec<String> {
         std::env::set_current_dir(run::root()).unwrap();
         let folder = run::target().join("rpm-test");
         let programs = folder.join("programs");
@@ -153,12 +151,12 @@ mod tests {
             fs::copy("/bin/true", programs.join(program)).unwrap();
         }
         let built = pack_into(&folder, &Build { programs, ..Build::debug().unwrap() }).unwrap();
-        Some(built.into_iter().map(|path| path.to_string_lossy().into_owned()).collect())
+        built.into_iter().map(|path| path.to_string_lossy().into_owned()).collect()
     }
 
     #[test]
     fn packages_hold_every_program_with_dependencies_and_scriptlets_of_enterprise_linux() {
-        let Some(built) = package_fake_programs() else { return };
+        let built = package_fake_programs();
         let ask = |package: usize, what: &str| -> BTreeSet<String> {
             let text = output("rpm", &["--query", what, "--package", &built[package]]).unwrap();
             text.lines().map(|line| line.trim().to_owned()).collect()
@@ -183,6 +181,7 @@ mod tests {
             "/usr/lib/ocf/resource.d/ricci/Filesystem",
             "/usr/lib/ocf/resource.d/ricci/drbd",
             "/etc/pam.d/ricci",
+            "/usr/share/selinux/packages/luci_ricci.cil",
             "/usr/share/zsh/site-functions/_clustat",
         ] {
             assert!(files.contains(file), "{file}");
@@ -209,6 +208,19 @@ mod tests {
         let scripts: Vec<String> = ask(node, "--scripts").into_iter().collect();
         let restarted: Vec<&String> = scripts.iter().filter(|line| line.contains("mark-restart")).collect();
         assert!(restarted.len() == 1 && !restarted[0].contains("rgmanager"), "{restarted:?}");
+    }
+
+    #[test]
+    fn selinux_module_compiles_and_opens_no_port_by_default() {
+        let source = run::root().join("packaging/selinux/luci_ricci.te");
+        let folder = run::target().join("selinux-test");
+        fs::create_dir_all(&folder).unwrap();
+        let module = folder.join("luci_ricci.cil");
+        output("checkmodule", &["-M", "-m", "-C", "-o", &module.to_string_lossy(), &source.to_string_lossy()]).unwrap();
+        let rules = fs::read_to_string(module).unwrap();
+        let (always, optional) = rules.split_once("(booleanif").unwrap();
+        assert!(always.contains("(boolean cluster_postgresql_archive false)"), "{rules}");
+        assert!(!always.contains("name_connect") && optional.contains("name_connect"), "{rules}");
     }
 
     #[test]

@@ -135,18 +135,9 @@ pub(super) async fn last_words(unit: &str, words: &[&str]) -> String {
     if cause.contains(quotes::HIDDEN) { format!("{cause}; {FULL_OUTPUT}journalctl -u {unit}") } else { cause }
 }
 
-/// The rule of is_selinux_enabled(3). Debian's kernel has SELinux without a policy or tools when AppArmor is off.
-pub(super) fn has_selinux() -> bool {
-    ["/sys/fs/selinux/enforce", "/etc/selinux/config"].into_iter().all(|path| Path::new(path).exists())
-}
-
-pub(super) fn is_selinux_enforcing() -> bool {
-    has_selinux() && std::fs::read_to_string("/sys/fs/selinux/enforce").is_ok_and(|mode| mode.trim() == "1")
-}
-
 /// Gives a folder the SELinux labels of its path. What this daemon creates has a label that servers may not write to.
 pub(super) async fn relabel(folder: &Path) -> DriverResult<()> {
-    if has_selinux() {
+    if machine::selinux::is_enabled() {
         output("restorecon", run("restorecon", &["-R", &folder.display().to_string()], "", STOP_WAIT).await?)?;
     }
     Ok(())

@@ -70,7 +70,7 @@ impl Files {
     /// SELinux lets the server create a socket only below its own folder in /run.
     fn socket_folder(&self) -> PathBuf {
         let usual = self.run.join("socket");
-        if usual.exists() || !unit::has_selinux() {
+        if usual.exists() || !machine::selinux::is_enabled() {
             return usual;
         }
         Path::new("/run").join(self.layout.name).join(self.unit.trim_end_matches(".service"))

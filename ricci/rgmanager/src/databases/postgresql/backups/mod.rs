@@ -4,6 +4,7 @@
 mod archiver_status;
 mod backlog;
 mod catalog;
+mod confinement;
 mod deputy;
 mod expiry;
 mod holes;

@@ -31,7 +31,6 @@ use crate::databases::folder::{self, text};
 use crate::databases::postgresql::files::{Files, word};
 use crate::databases::postgresql::session::Row;
 use crate::databases::postgresql::{ANSWER_WAIT, SLOW_POLL, open};
-use crate::databases::unit::is_selinux_enforcing;
 
 /// How long a call waits for the end of its work.
 const CALL_WAIT: Duration = Duration::from_secs(3);
@@ -111,7 +110,7 @@ impl BackupWork {
             has_other_archiver: subject.ask(&others).await.is_ok_and(|row| row.is_true(0)),
             lineage: folder::lineage(&files.layout.data),
             has_options: true,
-            is_confined: is_selinux_enforcing(),
+            is_confined: super::confinement::may_prevent_archiving(&program.backup).await,
             ..RepositoryFacts::default()
         };
         if facts.program.is_some() {

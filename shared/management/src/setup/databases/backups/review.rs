@@ -162,8 +162,8 @@ fn check_confinement(reports: &[RepositoryReport]) -> impl Iterator<Item = Findi
                 nodes
             ),
             sentence!(
-                "The standard policy allows neither S3, NFS nor /mnt, and SSH only with the boolean \
-                 postgresql_can_rsync. Extend it first."
+                "For S3, SSH or NFS, run there first: setsebool -P cluster_postgresql_archive on. A folder on a disk \
+                 needs the label postgresql_db_t."
             ),
         )
     })
