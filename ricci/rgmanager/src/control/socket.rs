@@ -16,7 +16,7 @@ use model::attributes::{AttributeChange, Attributes};
 use model::control_socket::{FenceOperation, LINE_MAX_BYTES, PutConfResult, Reply, SocketRequest};
 use model::ids::{ConfDigest, ConfVersion, NodeName, RequestId, ServiceName};
 use model::placement::why::{Assumption, Explanation, Prediction};
-use model::sentence::Sentence;
+use model::sentence::{Sentence, Text};
 use model::status::legacy_texts::INVALID_REQUEST;
 use model::status::{Answer, FenceAttempt, Outcome, Request, StreamPosition};
 use model::survival::{Survival, SurvivalQuery};
@@ -47,6 +47,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// Pause after a failed accept, which means that descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The failures that a test of synchronized files has found, or else what it has not checked, if that is known.
+pub type FileTestResult = Result<Vec<Text>, Option<Text>>;
 
 /// A request to the driver. Each gets one reply; a dropped reply means that the daemon is exiting.
 #[derive(Debug)]
@@ -90,7 +93,7 @@ pub enum Question {
     },
     TestFiles {
         service: ServiceName,
-        reply: oneshot::Sender<Option<Vec<model::sentence::Text>>>,
+        reply: oneshot::Sender<FileTestResult>,
     },
     Survival {
         query: SurvivalQuery,
@@ -390,8 +393,10 @@ impl ControlState {
                 ended => or_ended(ended.map(|_| Reply::Done)),
             }),
             SocketRequest::TestFiles { service } => {
-                let failures = self.ask(client, late, |reply| Question::TestFiles { service, reply }).await?;
-                Ok(Reply::Failures { failures: failures.flatten() })
+                Ok(match self.ask(client, late, |reply| Question::TestFiles { service, reply }).await? {
+                    Some(Err(Some(omission))) => Reply::Error { text: omission.to_string() },
+                    result => Reply::Failures { failures: result.and_then(Result::ok) },
+                })
             }
             SocketRequest::Attributes => {
                 let all = self.ask(client, soon, |reply| Question::Attributes { reply }).await?;

@@ -46,6 +46,7 @@ mod machines;
 mod mariadb;
 mod operations;
 mod overlap;
+mod own_tests;
 mod placement;
 mod platforms;
 mod policy;

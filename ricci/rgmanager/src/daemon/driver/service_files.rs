@@ -10,7 +10,7 @@ use engine::{Event, Operation, Run, RunId};
 use model::conf::types::Conf;
 use model::ids::ServiceName;
 use model::rhel6_text::ServiceState;
-use model::sentence::{Sentence, Text};
+use model::sentence::Sentence;
 use model::status::{ClusterStatus, Reason};
 use node::service_files::messages::ScanTrigger;
 use node::service_files::store::Store;
@@ -19,7 +19,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{BackgroundResult, Driver};
-use crate::readiness::trials::{Role, ServiceNeeds, Trial, TrialOutcome};
+use crate::control::socket::FileTestResult;
+use crate::readiness::trials::{Role, ServiceNeeds, Trial};
 use crate::resources::run::{OCF_ERR_GENERIC, RunResult};
 use crate::service_files::failed_starts::ServerStarts;
 use crate::service_files::watch::FileWatch;
@@ -184,10 +185,10 @@ impl Driver {
         }
     }
 
-    /// Answers what would keep the service from starting with the files that are here now; `None`: no result.
-    pub(super) fn test_files(&mut self, name: &ServiceName, reply: oneshot::Sender<Option<Vec<Text>>>) {
+    /// Answers what would keep the service from starting with the files that are here now.
+    pub(super) fn test_files(&mut self, name: &ServiceName, reply: oneshot::Sender<FileTestResult>) {
         let Some((conf, service)) = self.conf.model.as_ref().and_then(|conf| Some((conf, conf.service(name)?))) else {
-            return drop(reply.send(None));
+            return drop(reply.send(Err(None)));
         };
         let is_owner = self.is_owner_of(name);
         let trial = Trial {
@@ -205,7 +206,11 @@ impl Driver {
         let abort = self.files.tests.entry(name.clone()).or_default().clone();
         self.tasks.spawn(async move {
             let ended = abort.run_until_cancelled(Box::pin(trial.run())).await;
-            drop(reply.send(ended.filter(TrialOutcome::is_complete).map(|outcome| outcome.failures())));
+            let result = ended.ok_or(None).and_then(|outcome| match outcome.omission() {
+                Some(omission) => Err(Some(omission.clone())),
+                None => Ok(outcome.failures()),
+            });
+            drop(reply.send(result));
         });
     }
 }

@@ -49,10 +49,11 @@ const DEFAULTS: [(&[&str], &[&str]); 4] = [
             "/etc/apache2/*.conf",
             "/etc/apache2/*-enabled/*.conf",
             "/etc/apache2/*-enabled/*.load",
+            "/etc/httpd/conf/httpd.conf",
             "/etc/httpd/conf.d/*.conf",
         ],
     ),
-    (&["mariadbd", "mysqld"], &["/etc/mysql/*conf.d/*.cnf", "/etc/my.cnf.d/*.cnf"]),
+    (&["mariadbd", "mysqld"], &["/etc/mysql/*conf.d/*.cnf", "/etc/my.cnf", "/etc/my.cnf.d/*.cnf"]),
     (&["smbd"], &["/etc/samba/smb.conf"]),
 ];
 

@@ -77,6 +77,10 @@ impl TrialCheck {
         Self::with(CheckState::NotChecked, code, text)
     }
 
+    pub(super) fn is_problem(&self) -> bool {
+        self.state.is_problem()
+    }
+
     /// It means nothing if the service works with it on the owner.
     fn is_compared(&self) -> bool {
         self.state.is_problem()
@@ -146,7 +150,12 @@ impl TrialOutcome {
     }
 
     pub(crate) fn is_complete(&self) -> bool {
-        self.checks.iter().flatten().all(|found| found.code != CheckCode::Whole)
+        self.omission().is_none()
+    }
+
+    /// What an incomplete trial has not checked, and why.
+    pub(crate) fn omission(&self) -> Option<&Text> {
+        self.checks.iter().flatten().find(|found| found.code == CheckCode::Whole).map(|found| &found.text)
     }
 
     /// For the owner's outcome: what a standby must check.

@@ -1,9 +1,7 @@
 //! Has a server test its own configuration. What it quotes from there stays on this node.
 
-use std::time::{Duration, Instant};
-
 use engine::Operation;
-use machine::systemd::{Command, Launch};
+use machine::systemd::{self, Command, Launch};
 use management::formats::{commands, quotes};
 use model::sentence;
 use model::sentence::Sentence;
@@ -12,14 +10,13 @@ use node::output::server_passwords::Settings;
 
 use super::outcome::TrialCheck;
 use super::programs::is_installed;
-use super::read_only::{SkipReason, TestResult};
-use super::server_tests::{self, NOT_INSTALLED};
+use super::read_only::TestResult;
+use super::server_tests::{self, NOT_INSTALLED, TOO_SLOW};
+use super::transient::UnitTestError;
 use super::{LIMIT, Step, beyond_test, fails};
 use crate::resources::output::cause::cause;
 use crate::resources::output::quoted_settings;
 
-/// A test that ends without a result after this time has timed out.
-const SLOW: Duration = Duration::from_secs(25);
 /// How servers report a missing file or folder.
 const MISSING: [&str; 5] = ["No such file", "file not found", "does not exist", "Cannot access", "not a directory"];
 
@@ -63,17 +60,18 @@ impl Step<'_> {
         };
         let wrapper = beyond_test::wrapper(program);
         let line = Vec::from_iter(wrapper.iter().chain(&test.words).map(String::as_str));
-        let begun = Instant::now();
         let TestResult { code, output, lacks_mounts } = match Box::pin(self.run_as_unit(launch, &line)).await {
             Ok(tested) if tested.code == NOT_INSTALLED && test.words[0] != start.program => {
                 return self.skip_configuration(name, sentence!("the program for its test is not installed"));
             }
-            Ok(tested) => tested,
-            // A busy node must not copy a typo.
-            Err(SkipReason(why)) if self.trial.is_of_edit && begun.elapsed() > SLOW => {
-                return self.skip(CheckCode::Whole, sentence!("{name}, because {why}", name, why));
+            Ok(tested) if tested.code == TOO_SLOW && test.is_strict => {
+                return self.skip_configuration(name, sentence!("its test takes too long"));
             }
-            Err(SkipReason(why)) => return self.skip_configuration(name, why),
+            Ok(tested) => tested,
+            Err(error) if self.holds_edit_back(&error) => {
+                return self.skip(CheckCode::Whole, sentence!("{name}, because {why}", name, why = error.reason()));
+            }
+            Err(error) => return self.skip_configuration(name, error.reason()),
         };
         let lack = output.lines().find(|line| MISSING.iter().any(|words| line.contains(words)));
         let may_lack_access =
@@ -103,6 +101,18 @@ impl Step<'_> {
                 CheckCode::Configuration,
                 sentence!("{program} rejects its configuration: {cause}", program, cause),
             );
+        }
+    }
+
+    /// A node that is busy, or whose systemd refuses the test, must not copy a typo. It is expected that systemd cannot
+    /// run a unit whose user or files are missing, or are provided only by the start.
+    fn holds_edit_back(&self, error: &UnitTestError) -> bool {
+        let is_expected =
+            || self.is_preceded || self.checks.iter().any(TrialCheck::is_problem) || !systemd::is_running();
+        match error {
+            UnitTestError::Impossible(_) => false,
+            UnitTestError::NotRun(_) => self.trial.is_of_edit && !is_expected(),
+            UnitTestError::TimedOut(_) => self.trial.is_of_edit,
         }
     }
 

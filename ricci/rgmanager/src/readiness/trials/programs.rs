@@ -15,7 +15,6 @@ use rustix::fs::{StatVfsMountFlags, statvfs};
 
 use super::as_user::output_as;
 use super::outcome::TrialCheck;
-use super::read_only::SkipReason;
 use super::{Step, fails, run};
 
 /// Where packages and administrators install files. Elsewhere, an earlier resource may provide them.
@@ -178,7 +177,8 @@ impl Step<'_> {
                     }
                 }
             }
-            Err(SkipReason(why)) => {
+            Err(error) => {
+                let why = error.reason();
                 self.skip(CheckCode::Requirement, sentence!("the libraries of {path}, because {why}", path, why))
             }
         }

@@ -1,4 +1,7 @@
-//! The servers that can test their own settings, and how. `real_servers::settings` tries each row with a typo.
+//! The servers that can test their own settings, and how. `real_servers::settings` tries each row with a typo, and
+//! `own_tests` those for the units of other distributions.
+
+use std::path::Path;
 
 use machine::systemd::Command;
 use model::conf::services::service_files::matches;
@@ -40,18 +43,20 @@ const ROWS: &[Row] = &[
     exact(&["smbd", "nmbd"], Line(r#"s=$(value -s)$(value --configfile); testparm -sl ${s:+"$s"} >/dev/null"#)),
     exact(&["postfix", "postmulti"], Line(POSTFIX)),
     exact(&["pg_ctlcluster"], Line(POSTGRESQL)),
+    exact(&["postgres", "postmaster"], Line(r#""$0" -C port "$@" >/dev/null"#)),
+    exact(&["dhcpd"], Flag("-t")),
     exact(&["/etc/init.d/isc-dhcp-server"], Line(DHCP)),
     Row { programs: &["named"], exact: Some(Line(BIND)), strict: Some(Line(BIND_WITH_ZONES)) },
     strict(&["unbound"], Line(r#"c=$(value -c); unbound-checkconf ${c:+"$c"}"#)),
     strict(&["squid"], Line(SQUID)),
     strict(&["rsyslogd"], Flag("-N1")),
-    strict(&[SLAPD_SCRIPT], Line(SLAPD)),
+    strict(&[SLAPD_SCRIPT, "slapd"], Line(SLAPD)),
 ];
 
 const BIND: &str = r#"t=$(value -t) c=$(value -c); named-checkconf ${t:+-t "$t"} ${c:+"$c"}"#;
-/// Very large zones stay untested.
+/// Very large zones end it with `TOO_SLOW`.
 const BIND_WITH_ZONES: &str = r#"t=$(value -t) c=$(value -c)
-    timeout 20 named-checkconf -z ${t:+-t "$t"} ${c:+"$c"} | sed '/: loaded serial/d' || exit $(($? == 124 ? 0 : $?))"#;
+    timeout 20 named-checkconf -z ${t:+-t "$t"} ${c:+"$c"} | sed '/: loaded serial/d'"#;
 /// `postfix check` repairs the queue, and reports only to a terminal or syslog. postmap checks the same values.
 const POSTFIX: &str = r#"c=$(value -c) i=$(value -i)
     [ "${i:--}" = - ] || c=$(postmulti -i "$i" -x printenv MAIL_CONFIG) || c=/etc/$i
@@ -65,10 +70,11 @@ const SQUID: &str = r#"f=$(value -f); "$0" -k parse ${f:+-f "$f"} 2>&1 |
     sed -E '/\| (Processing|Startup|Initializing)/d; s/\(([0-9]+)\):/:\1:/'"#;
 const SLAPD_SCRIPT: &str = "/etc/init.d/slapd";
 /// slaptest writes a file into the folder of each database, and its PID file, so it gets empty folders.
-const SLAPD: &str = r#". /etc/default/slapd || :; [ -d "$SLAPD_CONF" ] && kind=-F || kind=-f
-    folders=$(grep -rhoP '^(olcDbDirectory:|directory)\s+"?\K[^"\s]+' "${SLAPD_CONF:-/etc/ldap}" || :)
+const SLAPD: &str = r#"[ ! -e /etc/default/slapd ] || . /etc/default/slapd
+    SLAPD_CONF=${SLAPD_CONF:-$(value -F)$(value -f)}; [ -d "$SLAPD_CONF" ] && kind=-F || kind=-f
+    folders=$(grep -rshoP '^(olcDbDirectory:|directory)\s+"?\K[^"\s]+' "${SLAPD_CONF:-/etc/ldap}" /etc/openldap || :)
     unshare --mount sh -c 'for it in $0 /run; do mount -nt tmpfs trial "$it" 2>/dev/null; done
-        mkdir /run/slapd; exec "$@"' "$folders" slaptest -u ${SLAPD_CONF:+$kind "$SLAPD_CONF"}"#;
+        mkdir /run/slapd /run/openldap; exec "$@"' "$folders" slaptest -u ${SLAPD_CONF:+$kind "$SLAPD_CONF"}"#;
 
 /// `$0` and `$@` are the command of the start, and `value` prints one of its options. Only systemd knows them, because
 /// they can come from files with variables. A server in /opt has its own tools.
@@ -80,6 +86,8 @@ const PRELUDE: &str = r#"set -eo pipefail; words=("$@"); [[ $0 != /*bin/* ]] || 
 const DROPPED: [&str; 3] = ["start", "-k", "-q"];
 /// The exit code of the shell if the program of a test is not installed.
 pub(super) const NOT_INSTALLED: i32 = 127;
+/// That of timeout(1).
+pub(super) const TOO_SLOW: i32 = 124;
 
 pub(super) struct ServerTest {
     /// With the variables of the unit.
@@ -88,10 +96,26 @@ pub(super) struct ServerTest {
     pub(super) is_strict: bool,
 }
 
-/// The known start that a line for the shell stands for. Debian 13 starts slapd so, with the variables of its init script.
+/// The known start that a line for the shell stands for. Debian 13 starts slapd so, with the variables of its init
+/// script, and Ubuntu dhcpd.
 pub(super) fn behind_shell(start: &Command) -> Option<Command> {
     let is_slapd = start.arguments.iter().any(|line| line.contains("/usr/sbin/slapd ") && line.contains("SLAPD_CONF"));
-    is_slapd.then(|| Command { program: SLAPD_SCRIPT.into(), arguments: Vec::new(), may_fail: false })
+    let slapd = is_slapd.then(|| Command { program: SLAPD_SCRIPT.into(), arguments: Vec::new(), may_fail: false });
+    slapd.or_else(|| start.arguments.iter().find_map(|line| dhcpd_in(line)))
+}
+
+/// The line sets `CONFIG_FILE`, and sets it again if another file exists.
+fn dhcpd_in(line: &str) -> Option<Command> {
+    let (preparation, start) = line.split_once("exec dhcpd ")?;
+    let mut files = preparation.split([' ', ';']).filter_map(|word| word.strip_prefix("CONFIG_FILE="));
+    let usual = files.next()?;
+    let file = files.rfind(|file| Path::new(file).is_file()).unwrap_or(usual);
+    let family = if start.contains(" -6 ") { "-6" } else { "-4" };
+    Some(Command {
+        program: "dhcpd".into(),
+        arguments: [family, "-cf", file].map(String::from).into(),
+        may_fail: false,
+    })
 }
 
 /// `prefers_strict`: for an edit that is about to be copied.

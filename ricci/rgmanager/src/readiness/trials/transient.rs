@@ -5,16 +5,18 @@
 //! the bus daemon.
 
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
+use machine::selinux;
 use machine::systemd::Launch;
 use model::sentence;
+use model::sentence::Sentence;
 
 use super::read_only::{SkipReason, TestResult, judge};
 use super::{Step, fails, run};
 use crate::resources::output::quoted_settings;
 
-const OPTIONS: [&str; 8] = [
-    "--quiet",
+const OPTIONS: [&str; 7] = [
     "--collect",
     "--description=Check by rgmanager",
     "-pType=oneshot",
@@ -27,7 +29,35 @@ const OPTIONS: [&str; 8] = [
 /// use, so systemd reports every port as such.
 const NO_PORTS: &str = "-pSystemCallFilter=~bind:EADDRINUSE";
 /// Arguments: the working directory, the command. The last line has its exit code.
-const WRAPPER: &str = r#"cd "$0" 2>/dev/null; "$@"; printf '\nexit %s' $?"#;
+/// SELinux runs a server in its own domain, which may write to a pipe of this shell, but not to the file.
+const WRAPPER: &str = r#"cd "$0" 2>/dev/null; { "$@"; printf '\nexit %s' $?; } 2>&1 | cat"#;
+/// The SELinux type of the file. systemd may not write to the one that this daemon's files get.
+const OUTPUT_TYPE: &str = "var_run_t";
+/// A test that ends without a result after this time has timed out.
+const SLOW: Duration = Duration::from_secs(25);
+
+/// Why a test has no result. Each reason is a clause that follows "because".
+pub(super) enum UnitTestError {
+    /// The test cannot be made for this unit, or on this node.
+    Impossible(Sentence),
+    /// It should have run.
+    NotRun(Sentence),
+    TimedOut(Sentence),
+}
+
+impl UnitTestError {
+    pub(super) fn reason(self) -> Sentence {
+        let (Self::Impossible(why) | Self::NotRun(why) | Self::TimedOut(why)) = self;
+        why
+    }
+}
+
+/// The first line of an error of systemd-run, without the name of the unit, which differs with each run.
+fn cause_in(errors: &str) -> String {
+    let words = errors.lines().find(|line| !line.starts_with("Running as unit")).unwrap_or_default().split(' ');
+    let words = words.map(|word| if word.starts_with("run-") { "the test" } else { word });
+    Vec::from_iter(words).join(" ").trim_end_matches('.').to_owned()
+}
 
 /// Deleted also if the trial is canceled.
 struct OutputFile(PathBuf);
@@ -83,13 +113,18 @@ impl Step<'_> {
     }
 
     /// systemd replaces the variables in `command`.
-    pub(super) async fn run_as_unit(&self, launch: &Launch, command: &[&str]) -> Result<TestResult, SkipReason> {
+    pub(super) async fn run_as_unit(&self, launch: &Launch, command: &[&str]) -> Result<TestResult, UnitTestError> {
         if launch.has_dynamic_user {
-            return Err(SkipReason(sentence!("its user exists only while it runs")));
+            return Err(UnitTestError::Impossible(sentence!("its user exists only while it runs")));
         }
-        let failed = || SkipReason(sentence!("systemd could not run its test within 30 s"));
+        let begun = Instant::now();
+        let failed = |cause: String| match begun.elapsed() > SLOW {
+            true => UnitTestError::TimedOut(sentence!("systemd could not run its test within 30 s")),
+            false => UnitTestError::NotRun(sentence!("systemd could not run its test ({cause})", cause)),
+        };
         let file = OutputFile(self.output_file("test").with_file_name(uuid::Uuid::new_v4().to_string()));
-        quoted_settings::save("", &file.0).map_err(|_| failed())?;
+        let created = quoted_settings::save("", &file.0).and_then(|()| selinux::set_type(&file.0, OUTPUT_TYPE));
+        created.map_err(|error| failed(error.to_string()))?;
         let (mut line, lacks_mounts) = self.mounts(launch).await;
         line.extend(user_and_environment(launch));
         let is_nginx = command.iter().any(|word| word.ends_with("nginx"));
@@ -104,10 +139,16 @@ impl Step<'_> {
         };
         line.extend(outer.into_iter().map(|word| word.replace('$', "$$")));
         let arguments: Vec<&str> = line.iter().map(String::as_str).chain(command.iter().copied()).collect();
-        run("systemd-run", &arguments).await.filter(|ended| ended.is_success()).ok_or_else(failed)?;
-        let written = run("tail", &["--bytes=60K", &file.0.to_string_lossy()]).await.ok_or_else(failed)?.stdout;
-        let (output, code) = written.rsplit_once("\nexit ").ok_or_else(failed)?;
-        let code = code.trim().parse().map_err(|_| failed())?;
-        judge(TestResult { code, output: output.trim().to_owned(), lacks_mounts }).await
+        let ended = run("systemd-run", &arguments).await.ok_or_else(|| failed("systemd-run".into()))?;
+        if !ended.is_success() {
+            return Err(failed(cause_in(&ended.stderr)));
+        }
+        let written = run("tail", &["--bytes=60K", &file.0.to_string_lossy()]).await.map(|ended| ended.stdout);
+        let result = written.as_ref().and_then(|written| {
+            let (output, code) = written.rsplit_once("\nexit ")?;
+            Some(TestResult { code: code.trim().parse().ok()?, output: output.trim().to_owned(), lacks_mounts })
+        });
+        let result = result.ok_or_else(|| UnitTestError::NotRun(sentence!("the output of its test is missing")))?;
+        judge(result).await.map_err(|SkipReason(why)| UnitTestError::Impossible(why))
     }
 }
