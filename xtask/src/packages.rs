@@ -97,7 +97,8 @@ const LINTERS: &[&str] = &["python3-venv", "shellcheck"];
 /// Needed to fetch axe-core if npm is not installed.
 pub(crate) const NPM: &[&[&str]] = &[&["npm"]];
 
-/// The tools that build RPMs and their SELinux module, shells for testing completions, and formatters for testing manual pages.
+/// The tools that build RPMs and their SELinux module, shells for testing completions, and formatters for testing
+/// manual pages.
 const READERS: &[&str] = &["rpm", "checkpolicy", "zsh", "fish", "groff-base", "mandoc"];
 
 /// Fails with a clear message unless run as root.
