@@ -65,7 +65,7 @@ fn check_machine(path: &Path, text: &str, complaints: &mut Vec<String>) {
 }
 
 fn is_product(path: &Path) -> bool {
-    let is_test = ["tests.rs", "layout_test.rs"].iter().any(|name| path.ends_with(name));
+    let is_test = path.iter().any(|part| ["tests", "tests.rs", "layout_test.rs"].iter().any(|name| part == *name));
     let is_tool = ["tests", "xtask"].iter().any(|folder| path.starts_with(folder));
     path.iter().any(|part| part == "src") && !is_test && !is_tool
 }
