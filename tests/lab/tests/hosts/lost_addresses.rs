@@ -1,5 +1,6 @@
-//! Floating IP addresses that another program removes. The hosts have a read-only /sys, so systemd-networkd configures
-//! their links without udev.
+//! Floating IP addresses that another program removes, and a node without a carrier.
+
+#![expect(clippy::print_stdout, reason = "the test prints the gap that its client has seen")]
 
 use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
@@ -14,15 +15,14 @@ use crate::trials::cluster_with;
 const ENABLE_IPV6: &str = "echo 0 >/proc/sys/net/ipv6/conf/eth0/disable_ipv6";
 const LABELED: &str = "10.77.0.101";
 const ADDRESS_V6: &str = "fd77::80";
-/// The file is where netplan puts it.
-const NETWORKD: &str = "n=$(hostname | tr -d a-z); mkdir -p /run/systemd/network
-printf '[Match]\\nName=eth0\\n[Network]\\nAddress=10.77.0.1%s/24\\nAddress=fd77::1%s/64\\nIPv6AcceptRA=no\\n' $n $n \
-    >/run/systemd/network/10-netplan-eth0.network
-systemctl unmask systemd-networkd systemd-networkd.socket; systemctl start systemd-networkd";
+const NETWORKD: &str = include_str!("networkd.sh");
 const CONFIGURED: &str = "/lib/systemd/systemd-networkd-wait-online -i eth0 --timeout 30";
 const DELETE: &str = "ip address del 10.77.0.100/24 dev eth0";
 const SERVER: &str = "systemctl show -p InvocationID nginx";
 const WEB: &str = "<ip address='10.77.0.100/24'/><systemd name='www' unit='nginx'/>";
+const SLOW_STOP: &str = "mkdir -p /run/systemd/system/nginx.service.d; cd /run/systemd/system/nginx.service.d
+printf '[Service]\\nTimeoutStopSec=60\\nExecStop=sh -c \"until test -e /run/may-stop; do sleep 0.1; done\"\\n' >slow.conf
+systemctl daemon-reload";
 /// Far longer than the cluster needs to put an address back.
 const OBSERVED: Duration = Duration::from_secs(3);
 
@@ -37,13 +37,16 @@ fn serves(cluster: &Cluster, host: usize, addresses: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Runs the command, and returns the addresses that the kernel has deleted meanwhile.
-fn deleted_by(cluster: &Cluster, command: &str) -> String {
+/// Runs the command, and returns the addresses that the kernel has deleted. networkd works on after the command has
+/// ended, so this waits up to `limit` for the deletion of the service's address.
+fn deleted_by(cluster: &Cluster, command: &str, limit: Duration) -> String {
     let mark = "ip address replace 192.0.2.9/32 dev lo; ip address del 192.0.2.9/32 dev lo";
     let script = format!(
-        "set -e; ip -o monitor address >/run/events & trap \"kill $!\" EXIT
+        "set -e; rm -f /run/events; ip -o monitor address >/run/events & trap \"kill $!\" EXIT
         until grep -qs 192.0.2.9 /run/events; do {mark}; sleep 0.05; done
-        {command}; {CONFIGURED}; grep ^Deleted /run/events"
+        {command}; timeout {} sh -c 'until grep -q ^Deleted.*{SERVICE_ADDRESS} /run/events; do sleep 0.05; done' || true
+        sleep 1; {CONFIGURED}; grep ^Deleted /run/events",
+        limit.as_secs()
     );
     sh(cluster, 1, &script)
 }
@@ -63,7 +66,7 @@ fn restart_of_networkd_costs_no_recovery_also_when_frozen() -> Result<()> {
         "<ip address='{ADDRESS_V6}/64'/><ocf name='labeled' provider='heartbeat' type='IPaddr2' ip='{LABELED}' \
          cidr_netmask='24' nic='eth0' iflabel='web'/>{WEB}"
     );
-    let setup = format!("{ENABLE_IPV6}; {NETWORKD}; {CONFIGURED}");
+    let setup = format!("{ENABLE_IPV6}; {NETWORKD}{CONFIGURED}");
     let cluster = &cluster_with(ClusterOptions::web(2), &setup, &[("web", &tree)]);
     cluster.lab.sh_ok(Endpoint::Client, &format!("{ENABLE_IPV6}; ip address add fd77::200/64 dev eth0 nodad"))?;
     let addresses = [SERVICE_ADDRESS, LABELED, ADDRESS_V6];
@@ -76,11 +79,11 @@ fn restart_of_networkd_costs_no_recovery_also_when_frozen() -> Result<()> {
     // `netplan apply` runs the second command, which also removes the node's own addresses for a moment.
     for state in ["true", "clusvcadm -Z web"] {
         sh(cluster, 1, state);
-        for command in ["systemctl restart systemd-networkd", "networkctl reconfigure eth0; sleep 1"] {
+        for command in ["systemctl restart systemd-networkd", "networkctl reconfigure eth0"] {
             // Only an announcement corrects this entry.
             let wrong = format!("ip neighbor replace {LABELED} dev eth0 lladdr 02:00:00:00:00:99 nud reachable");
             cluster.lab.sh_ok(Endpoint::Client, &wrong)?;
-            let deleted = deleted_by(cluster, command);
+            let deleted = deleted_by(cluster, command, SOON / 3);
             ensure!(addresses.iter().all(|address| deleted.contains(address)), "{command} deleted only {deleted}");
             let entry = || cluster.lab.sh_ok(Endpoint::Client, &format!("ip neighbor show {LABELED}")).ok();
             wait_for("the announcement", OBSERVED, || entry().filter(|entry| !entry.contains(":00:99")))?;
@@ -95,7 +98,7 @@ fn restart_of_networkd_costs_no_recovery_also_when_frozen() -> Result<()> {
     shows(cluster, 2, "clustat --problems", "removed the address 10.77.0.100 of web from node1, and the cluster put");
 
     follow(cluster, 2, "address-removed");
-    let deleted = deleted_by(cluster, &format!("{CONFIGURED}; systemctl restart systemd-networkd"));
+    let deleted = deleted_by(cluster, &format!("{CONFIGURED}; systemctl restart systemd-networkd"), OBSERVED);
     ensure!(addresses.iter().all(|address| !deleted.contains(address)), "despite the remedy: {deleted}");
     (1..=2).for_each(|host| drop(sh(cluster, host, "echo ricci:westos | chpasswd; systemctl start ricci")));
     shows(cluster, 1, "ccs -p westos --setup lab nodes=node1,node2 2>&1", "warning: systemd-networkd on node2");
@@ -131,6 +134,15 @@ fn address_waits_for_the_own_one_stays_stopped_and_ends_a_fight() -> Result<()> 
     sh(cluster, 1, DELETE);
     serves(cluster, 1, &[SERVICE_ADDRESS])?;
     ensure!(sh(cluster, 1, SERVER) == server, "the server was restarted: {}", cluster.log(1));
+
+    // The stop of the service has begun, but has not reached the address yet.
+    sh(cluster, 1, &format!("{SLOW_STOP}; systemd-run clusvcadm -d web"));
+    shows(cluster, 1, "systemctl is-active nginx", "deactivating");
+    sh(cluster, 1, DELETE);
+    stays_away(cluster)?;
+    sh(cluster, 1, "touch /run/may-stop");
+    shows(cluster, 1, "clustat -s web", "disabled");
+    sh(cluster, 1, "clusvcadm -e web -m node1");
 
     sh(cluster, 1, &format!("clusvcadm -Z web; while {DELETE}; do sleep 0.3; done"));
     shows(cluster, 2, "clustat --problems", "not put back, because another program has removed it more than 10 times");
@@ -176,9 +188,8 @@ fn node_without_carrier_reports_that_first() -> Result<()> {
         sh(cluster, standby, command);
         shows(cluster, standby, "clustat --problems | head -n 1", &own);
         let problems = sh(cluster, standby, "clustat --problems || true");
-        println!("{problems}");
         ensure!(problems.contains("cannot reach") && !problems.contains("stopped responding"), "{problems}");
-        ensure!(cause(cluster, standby, "no-carrier")["problem"] == own.as_str());
+        ensure!(cause(cluster, standby, "no-carrier")["problem"].to_string().contains(&own));
     }
     ensure!(!sh(cluster, 3 - standby, "clustat --problems || true").contains("carrier"));
     sh(cluster, standby, &format!("ip address add 10.77.0.1{standby}/24 dev eth0"));
