@@ -205,6 +205,7 @@ pub const PARSERS: [Parser; 21] = [
         samples: values::samples,
         large: values::large,
         sources: &[
+            "shared/management/src/formats/addresses.rs",
             "shared/model/src/conf/duration.rs",
             "shared/model/src/agents/footprint.rs",
             "shared/model/src/conf/secrets/sealed.rs",

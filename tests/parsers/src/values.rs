@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use imports::heartbeat::ha_cf::parse_time_ms;
+use management::formats::addresses;
 use management::formats::page::Page;
 use model::agents::footprint::parse_address;
 use model::conf::duration::{atoi, is_duration, parse_duration_ms, parse_duration_s};
@@ -10,7 +11,9 @@ use model::conf::secrets::sealed;
 use model::conf::{Document, Edit, apply, new_document};
 use model::ids::{NodeName, ServiceName};
 
-const SAMPLES: [&str; 14] = [
+const SAMPLES: [&str; 16] = [
+    "１０。0。0。1 / 255.255.255.0",
+    "10.0.0.1 netmask 255.0.0.0, fd00:: 1",
     "https://www.example.com:8443/a.php?b=c#d",
     "/health",
     "30",
@@ -33,6 +36,10 @@ pub(crate) fn samples() -> Vec<String> {
 
 pub(crate) fn check(text: &str) {
     check_times(text);
+    let converted = addresses::convert("address", text);
+    assert!(converted == text || converted.is_ascii(), "{text:?}");
+    assert!(addresses::fault(text).is_some() || converted == text, "{text:?}");
+    addresses::foreign_character(text);
     if let Some(address) = parse_address(text) {
         assert_eq!(parse_address(&address.to_string()), Some(address), "{text:?}");
     }

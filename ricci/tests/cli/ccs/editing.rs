@@ -245,6 +245,20 @@ fn failover_domains_are_made_filled_and_listed() {
 }
 
 #[test]
+fn pasted_addresses_are_converted_or_their_character_is_named() {
+    let desk = three_nodes();
+    desk.silent("--addresource ip address=１０。0。0。10\u{200b}/255.255.255.0");
+    desk.silent("--addservice web");
+    desk.silent("--addsubservice web ip ref=10。0。0。10/255.255.255.0");
+    desk.silent("--addfencedev pdu agent=fence_apc ip=10．0．0．9 login=ａ passwd=x");
+    let conf = desk.ccs("--getconf").out;
+    for part in ["address=\"10.0.0.10/24\"", "ref=\"10.0.0.10/24\"", "ip=\"10.0.0.9\"", "login=\"ａ\""] {
+        assert!(conf.contains(part), "{part}: {conf}");
+    }
+    desk.refused("--addresource ip address=10.0.0.1о", 1, "10.0.0.1о contains “о” (U+043E)");
+}
+
+#[test]
 fn client_check_is_added_like_a_resource() {
     let desk = three_nodes();
     desk.silent("--addservice web");

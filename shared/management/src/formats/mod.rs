@@ -1,5 +1,6 @@
 //! Formats of text for people and for other programs.
 
+pub mod addresses;
 pub mod commands;
 pub mod masking;
 pub mod openmetrics;

@@ -1,5 +1,6 @@
 //! What an administrator has entered for a resource, and the errors that can be found in it without a node.
 
+use management::formats::addresses;
 use model::agents::kinds::ResourceKind;
 use model::agents::mapping::{self, MappedResource, MappingError};
 use model::agents::metadata::{AgentSchema, check};
@@ -92,6 +93,10 @@ impl ResourceInput<'_> {
             .collect();
         if !missing.is_empty() {
             faults.extend(missing);
+            return faults;
+        }
+        if let Some(fault) = value("address").filter(|_| self.kind == "ip").map(str::trim).and_then(addresses::fault) {
+            faults.push(FieldError::new(at("address"), fault));
             return faults;
         }
         match self.mapped() {

@@ -1,5 +1,6 @@
 //! The command line of `ccs`: its definition, the parser, the help and the shell completion.
 
+mod addresses;
 mod completion;
 pub(super) mod definition;
 pub mod help;

@@ -2,7 +2,7 @@
 
 use super::definition::{DEFINITION, find};
 use super::options::Options;
-use super::{completion, help, keys};
+use super::{addresses, completion, help, keys};
 use crate::ccs::fault::CcsError;
 use crate::command_line::getopt::{Getopt, Item};
 use crate::command_line::similar_names::suggestion;
@@ -37,11 +37,12 @@ pub(in crate::ccs) fn parse(options: &mut Options, arguments: Vec<String>) -> Re
         return Err(CcsError::usage("--dry-run cannot be used with --defer, --activate or --sync"));
     }
     if let Some(command) = options.command.and_then(find) {
-        return keys::check(command, &mut options.words).map(|()| CliAction::Run);
+        keys::check(command, &mut options.words)?;
+        return addresses::convert_arguments(options).map(|()| CliAction::Run);
     }
     match (&options.words[..], options.sync || options.activate || options.backup) {
         ([first, words @ ..], _) if first == "help" => help::about(words).map(CliAction::Print),
-        ([], true) => Ok(CliAction::Run),
+        ([], true) => addresses::convert_arguments(options).map(|()| CliAction::Run),
         ([word, ..], true) => Err(CcsError::usage(format!("unexpected argument '{word}'"))),
         (words, false) => {
             let meant =
