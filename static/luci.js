@@ -70,11 +70,24 @@
         return new TextDecoder("windows-1252").decode(bytes);
       }
     };
+    const refusals = files.querySelector("[data-refusals]");
+    const refuse = (reason, values) => {
+      const text = files.querySelector(reason).content.textContent.trim();
+      const line = Object.assign(document.createElement("p"), { className: "flash bad" });
+      line.textContent = text.replace(/\{(\w+)\}/g, (_, name) => values[name]);
+      refusals.append(line);
+    };
     files.querySelector("input").addEventListener("change", async (event) => {
-      for (const file of event.target.files) {
-        const field = files.closest("form").querySelector(`[data-file="${CSS.escape(file.name)}"]`);
-        if (field) field.value = decode(new Uint8Array(await file.arrayBuffer()));
+      refusals.replaceChildren();
+      for (const file of [...event.target.files]) {
+        const field = files.closest("form").querySelector(`[data-file="${CSS.escape(file.name)}" i]`);
+        const limit = field?.dataset.limitKib;
+        if (!field) refuse("[data-wrong-name]", { file: file.name });
+        else if (file.size > limit * 1024) refuse("[data-too-large]", { file: file.name, limit });
+        else field.value = decode(new Uint8Array(await file.arrayBuffer()));
       }
+      // The control would otherwise list a refused file as chosen.
+      if (refusals.firstChild) event.target.value = "";
     });
   }
 
@@ -242,6 +255,12 @@
       document.getElementById("rank").textContent = `${priority(row).getAttribute("aria-label")}: ${priority(row).value}`;
       form.dispatchEvent(new Event("input"));
     };
+    // Typed priorities take effect only in a prioritized domain.
+    ranking.addEventListener("input", ({ target }) => {
+      const typed = [...ranking.rows].filter((row) => member(row).checked).map((row) => priority(row).value.trim());
+      const differ = new Set(typed.filter(Boolean)).size > 1;
+      if (target.type !== "checkbox" && differ) form.elements.ordered.checked = true;
+    });
     for (const element of form.querySelectorAll("[data-ranking-control]")) element.hidden = false;
     for (const row of ranking.rows) {
       const handle = row.querySelector(".handle");

@@ -465,7 +465,7 @@ async fn version_without_a_running_service_is_restored_only_after_its_review() {
     browser.wait_for(service, "data-test=\"relocate\"").await;
     let version = "/clusters/alpha/configure/versions/1";
     let answer = browser.submit(version, &format!("{version}/bring-back"), &[]).await;
-    assert_eq!(answer.location.as_deref(), Some("/clusters/alpha/draft"), "{}", answer.text());
+    assert_eq!(answer.location.as_deref(), Some("/clusters/alpha/draft?back=/configure"), "{}", answer.text());
     let conf = |fake: &Fake| fake.change(|world| world.nodes["node1"].conf.clone()).expect("conf");
     assert!(conf(&fake).contains("name=\"web\""), "nothing is applied without a question");
     let review = browser.get("/clusters/alpha/draft").await;

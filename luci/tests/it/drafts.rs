@@ -64,7 +64,7 @@ async fn several_edits_are_reviewed_once_and_applied_as_one_version() {
     assert!(!other.get("/clusters/alpha/failover-domains").await.body.contains("east"), "a draft is its owner's");
 
     let review = anna.get(DRAFT).await;
-    for words in ["failover domain east added", "service web added", "Changes (3)"] {
+    for words in ["failover domain east added", "service web added", "Your edits (3)"] {
         assert!(review.text().contains(words), "{words}: {}", review.text());
     }
     // The draft outlives the session.

@@ -18,6 +18,7 @@ mod manual;
 #[path = "../../../tests/offline.rs"]
 mod offline;
 mod overview;
+mod previews;
 mod reference;
 #[path = "../../../tests/sample.rs"]
 mod sample;

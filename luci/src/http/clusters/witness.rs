@@ -67,7 +67,11 @@ pub(in crate::http) async fn set(
         certificate: fields.text("certificate").to_owned(),
         accept_guest: fields.checked("accept_guest"),
     };
-    let next = Box::pin(app.set_witness(&who, &cluster, &new)).await.map(|task| NextPage::task(&task));
+    let started = async {
+        fields.check_addresses()?;
+        Box::pin(app.set_witness(&who, &cluster, &new)).await
+    };
+    let next = started.await.map(|task| NextPage::task(&task));
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, Some(&new), errors)).await
 }
 

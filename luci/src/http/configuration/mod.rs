@@ -3,6 +3,7 @@
 pub(super) mod conf;
 pub(super) mod deletions;
 pub(super) mod drafts;
+pub(super) mod origin;
 pub(super) mod settings;
 pub(super) mod versions;
 mod versions_panel;

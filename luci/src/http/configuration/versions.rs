@@ -1,7 +1,7 @@
 //! Versions of the configuration: list, comparison, restoration, and editing cluster.conf as text.
 
 use axum::extract::{Path, Query, State};
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Redirect};
 use backend::app::configuration::conf::ChangeOutcome;
 use backend::app::{App, AppError, Principal};
 use backend::repo::accounts::users;
@@ -12,20 +12,24 @@ use model::conf::changes::delta::{Delta, ServiceChange, ServiceDelta};
 use model::conf::changes::diff::diff;
 use model::conf::secrets::masking;
 use model::ids::{ConfVersion, DomainName, ResourceName};
+use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::Text;
+use model::status::ClusterStatus;
 use serde::Deserialize;
 use views::components::confirm::ConfirmPage;
 use views::components::form_errors::FormErrors;
 use views::configuration::drafts::RolloutPanel;
 use views::configuration::versions::{ConfigurePage, FindingLine, TextPage, VersionLine, VersionPage};
+use views::health::predictions::{is_stopped, resource_title};
 use views::layout::header::HeadPanel;
 
 use super::conf::{changed, frame, known};
-use super::versions_panel::diff_rows;
+use super::origin::Origin;
+use super::versions_panel::{diff_rows, readable_commands};
 use crate::http::layout::error::PageError;
 use crate::http::layout::forms::Fields;
-use crate::http::layout::page::{Page, at, cluster_shell, form_errors, go, render, render_refused, snapshot};
+use crate::http::layout::page::{Page, at, cluster_shell, form_errors, render, render_refused, snapshot};
 use crate::http::lists::panels::moves_panel;
 use crate::http::session::PostedForm;
 
@@ -89,8 +93,7 @@ async fn version_page(
     let current = newest.as_ref().is_some_and(|newest| newest.digest == to.digest);
     let parse = |text: &str| model::conf::Document::parse(text).0;
     let restoring = newest.as_ref().filter(|_| !current && who.may(users::Role::Administrator));
-    let commands =
-        restoring.map(|newest| management::formats::commands::of_change(&parse(&newest.text), &parse(&to.text)));
+    let commands = restoring.map(|newest| readable_commands(&parse(&newest.text), &parse(&to.text)));
     let base = newest.map_or_else(String::new, |newest| newest.version.to_string());
     let snapshot = snapshot(app, cluster);
     let rollout = RolloutPanel::new(to.version, &snapshot);
@@ -152,17 +155,21 @@ pub(in crate::http) async fn compare(
     render(&version_page(&app, who, &cluster, Some(from), to).await?)
 }
 
-/// What a version would do to the services.
-async fn effect(app: &App, cluster: &Cluster, now: &StoredConf, next: &StoredConf) -> Result<Vec<Text>, AppError> {
+/// What a version would do to the resources of the services.
+fn effect(now: &StoredConf, next: &StoredConf, status: Option<&ClusterStatus>) -> Vec<Text> {
     let Some((old, new)) = model::conf::load_view(&now.text).zip(model::conf::load_view(&next.text)) else {
-        return Ok(Vec::new());
+        return Vec::new();
     };
     let of_service = |delta: &ServiceDelta| {
         let service = delta.name.bare();
-        let names = |names: &[ResourceName]| Vec::from_iter(names.iter().map(ToString::to_string)).join(", ");
+        let names = |names: &[ResourceName]| Text::list(names.iter().map(resource_title));
         let stop = names(&delta.tree.stop);
         let start = names(&delta.tree.start);
         Some(match delta.change {
+            ServiceChange::Removed if is_stopped(status, &delta.name) => {
+                sentence!("{service} will be removed.", service)
+            }
+            ServiceChange::Changed if is_stopped(status, &delta.name) => return None,
             ServiceChange::Removed => sentence!("{service} will stop and be removed.", service),
             ServiceChange::Added { starts: true } => sentence!("{service} will start.", service),
             ServiceChange::Changed if !stop.is_empty() => sentence!("{service} will stop {stop}.", service, stop),
@@ -170,14 +177,63 @@ async fn effect(app: &App, cluster: &Cluster, now: &StoredConf, next: &StoredCon
             ServiceChange::Added { .. } | ServiceChange::Changed => return None,
         })
     };
-    let mut effects: Vec<Text> =
-        Delta::between(&old, &new).services.iter().filter_map(of_service).map(Text::from).collect();
-    if app.disturbs(cluster, &next.text).await? {
-        effects.push("Running services can stop or move. You see the prediction before this is applied.".into());
-    } else if effects.is_empty() {
-        effects.push("Nothing restarts.".into());
+    Delta::between(&old, &new).services.iter().filter_map(of_service).map(Text::from).collect()
+}
+
+/// The running services that a version would move or stop; `None` without a prediction.
+async fn moves(app: &App, cluster: &Cluster, now: &StoredConf, next: &StoredConf) -> Option<Vec<Text>> {
+    let prediction = app.predict_version(cluster, now, next).await.ok().filter(|it| it.refused.is_none())?;
+    let of_running = prediction.changes.iter().filter(|change| change.from.1.is_some());
+    let lines = of_running.filter_map(|change| {
+        let service = change.service.bare();
+        match &change.to {
+            (ServiceState::Uninitialized, _) => None,
+            (ServiceState::Started, node) if *node == change.from.1 => None,
+            (ServiceState::Started, Some(node)) => Some(sentence!("{service} will move to {node}.", service, node)),
+            _ => Some(sentence!("{service} will stop.", service)),
+        }
+    });
+    Some(lines.map(Text::from).collect())
+}
+
+/// Adds what happens after the button of the question, and chooses that button. An older version than the previous one
+/// gets the full preview if it affects running services.
+async fn add_outcome(
+    app: &App,
+    cluster: &Cluster,
+    (now, old): (&StoredConf, &StoredConf),
+    is_undo: bool,
+    page: &mut ConfirmPage,
+) -> Result<(), AppError> {
+    match app.restored_draft(&page.shell.who, cluster, old).await {
+        Ok(None) => {}
+        Ok(Some(_)) => {
+            page.paragraphs.push("This is added to your draft, which keeps its other changes.".into());
+            page.button = "Preview…".into();
+            return Ok(());
+        }
+        Err(AppError::Conflict(text)) => {
+            page.error = Some(text);
+            page.action.clear();
+            page.back = at(cluster, "/draft");
+            return Ok(());
+        }
+        Err(error) => return Err(error),
     }
-    Ok(effects)
+    let mut effects = effect(now, old, snapshot(app, cluster).live());
+    if !app.disturbs(cluster, &old.text).await? {
+        effects.extend(effects.is_empty().then(|| "Nothing restarts.".into()));
+    } else if is_undo && let Some(moves) = moves(app, cluster, now, old).await {
+        effects.extend(moves);
+        page.danger = !effects.is_empty();
+        effects.extend(effects.is_empty().then(|| "No service moves.".into()));
+        page.hidden.push(("previewed".into(), "yes".into()));
+    } else {
+        effects.push("Running services can stop or move. You see the prediction before this is applied.".into());
+        page.button = "Preview…".into();
+    }
+    page.paragraphs.append(&mut effects);
+    Ok(())
 }
 
 /// Asks before an earlier version is restored. For the previous one, that undoes the last change.
@@ -186,28 +242,30 @@ pub(in crate::http) async fn confirm_bring_back(
     who: Principal,
     cluster: Cluster,
     Path((_, version)): Path<(String, u64)>,
+    Query(origin): Query<Origin>,
 ) -> Page {
     let old = stored(&app, &cluster, version).await?;
     let now = app.current_conf(&cluster).await?.stored;
     let later = app.repo.confs(cluster.id).await?.into_iter().filter(|it| it.accepted && it.version > old.version);
-    let (heading, button, back) = match later.count() {
-        1 => (sentence!("Undo “{change}”?", change = now.message), sentence!("Undo"), at(&cluster, "")),
-        _ => (
+    let is_undo = later.count() == 1;
+    let (heading, button, back) = match is_undo {
+        true => (sentence!("Undo “{change}”?", change = now.message), sentence!("Undo"), at(&cluster, "")),
+        false => (
             sentence!("Restore version {version}?", version),
             sentence!("Restore version {version}", version),
             at(&cluster, "/configure"),
         ),
     };
+    let back = origin.address(&cluster, None).unwrap_or(back);
     let mut changes = words(&now.text, &old.text);
-    let more = changes.split_off(changes.len().min(CHANGES_SHOWN)).len();
-    changes.extend((more > 0).then(|| sentence!("{more} more changes", more).into()));
-    let mut paragraphs = vec![match changes.is_empty() {
-        true => "No effective changes.".into(),
-        false => sentence!("This changes: {changes}.", changes = Text::clauses(changes)).into(),
-    }];
-    paragraphs.extend(effect(&app, &cluster, &now, &old).await?);
+    if changes.len() > CHANGES_SHOWN + 1 {
+        let more = changes.split_off(CHANGES_SHOWN).len();
+        changes.push(sentence!("{more} more changes", more).into());
+    }
+    let mut paragraphs = Vec::from_iter(changes.iter().map(|text| Text::from(sentence!("{^text}.", text))));
+    paragraphs.extend(changes.is_empty().then(|| "No effective changes.".into()));
     let base = app.working_conf(&who, &cluster).await?.map(|working| working.version.to_string());
-    render(&ConfirmPage {
+    let mut page = ConfirmPage {
         shell: cluster_shell(&app, who, &cluster, "configure", "").await?,
         heading: heading.into(),
         paragraphs,
@@ -216,11 +274,13 @@ pub(in crate::http) async fn confirm_bring_back(
         danger: false,
         type_name: None,
         base,
-        hidden: Vec::new(),
+        hidden: vec![("back".into(), Origin::of_page(&cluster, &back).path().into())],
         commands: Vec::new(),
         back,
         error: None,
-    })
+    };
+    Box::pin(add_outcome(&app, &cluster, (&now, &old), is_undo, &mut page)).await?;
+    render(&page)
 }
 
 pub(in crate::http) async fn bring_back(
@@ -229,10 +289,10 @@ pub(in crate::http) async fn bring_back(
     Path((_, version)): Path<(String, u64)>,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    let text = stored(&app, &cluster, version).await?.text;
-    let message = sentence!("version {version} restored", version);
-    match app.change_text(&who, &cluster, fields.base()?, &message, text).await {
-        Ok(done) => saved(&app, &who, &cluster, sentence!("Version {version} restored", version), &done).await,
+    let old = stored(&app, &cluster, version).await?;
+    let back = Origin::of_form(&fields).address(&cluster, None).unwrap_or_else(|| at(&cluster, "/configure"));
+    match Box::pin(app.restore_version(&who, &cluster, (fields.base()?, fields.checked("previewed")), old)).await {
+        Ok(done) => saved(&app, &who, (&cluster, &back), sentence!("Version {version} restored", version), &done).await,
         Err(error) => {
             let errors = form_errors(error)?;
             let to = stored(&app, &cluster, version).await?;
@@ -241,13 +301,18 @@ pub(in crate::http) async fn bring_back(
     }
 }
 
-/// Redirects after the whole file was replaced. A draft is reviewed first, because its changes can stop services.
-async fn saved(app: &App, who: &Principal, cluster: &Cluster, what: impl Into<Text>, done: &ChangeOutcome) -> Page {
+/// Redirects after the whole file was replaced. A draft is previewed first, because its changes can stop services.
+async fn saved(
+    app: &App,
+    who: &Principal,
+    (cluster, back): (&Cluster, &str),
+    what: impl Into<Text>,
+    done: &ChangeOutcome,
+) -> Page {
     if done.draft.is_some() {
-        let text = "Not applied yet. Check the effect on your services, then apply the changes";
-        return go(app, who, &at(cluster, "/draft"), "warn", text).await;
+        return Ok(Redirect::to(&Origin::of_page(cluster, back).preview_address(cluster)).into_response());
     }
-    changed(app, who, &at(cluster, "/configure"), what, done).await
+    changed(app, who, back, what, done).await
 }
 
 pub(in crate::http) async fn text_form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
@@ -298,7 +363,7 @@ pub(in crate::http) async fn text(
         Err(error) => Err(error),
     };
     match done {
-        Ok(done) => saved(&app, &who, &cluster, "Configuration saved", &done).await,
+        Ok(done) => saved(&app, &who, (&cluster, &at(&cluster, "/configure")), "Configuration saved", &done).await,
         Err(error) => {
             let findings = match &error {
                 AppError::Findings(findings) => findings.iter().map(FindingLine::new).collect(),

@@ -1,5 +1,6 @@
 //! The difference between two versions.
 
+use model::conf::Document;
 use model::conf::changes::diff::{LineKind, line_diff};
 use views::configuration::versions::DiffRow;
 
@@ -18,4 +19,10 @@ pub(in crate::http) fn diff_rows(old: &str, new: &str) -> Vec<DiffRow> {
         }));
     }
     rows
+}
+
+/// The `ccs` commands for a change; none if one of them would address an element by its path.
+pub(super) fn readable_commands(before: &Document, after: &Document) -> Vec<String> {
+    let commands = management::formats::commands::of_change(before, after);
+    if commands.iter().any(|command| command.contains(" --exp")) { Vec::new() } else { commands }
 }

@@ -101,12 +101,13 @@ pub(in crate::http) async fn draft_prediction(
 ) -> Result<DraftPrediction, PageError> {
     let delta = app.draft_delta(who, cluster).await?;
     let conf = app.working_conf(who, cluster).await?.and_then(|draft| model::conf::load_view(&draft.text));
-    let moves = preferred::moves(&app.watchers.snapshot_or_unknown(cluster), conf.as_ref());
+    let snapshot = app.watchers.snapshot_or_unknown(cluster);
+    let moves = preferred::moves(&snapshot, conf.as_ref());
     let prefers_other_node =
         delta.as_ref().is_some_and(|delta| moves.iter().any(|it| delta.domains.contains(&it.domain)));
     Ok(DraftPrediction {
         prefers_other_node,
-        effects: delta.map(|delta| effects(&delta)).unwrap_or_default(),
+        effects: delta.map(|delta| effects(&delta, snapshot.live())).unwrap_or_default(),
         predicted: predicted(app.predict_draft(who, cluster).await)?,
     })
 }

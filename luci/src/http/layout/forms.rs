@@ -11,6 +11,7 @@ use backend::app::clusters::lifecycle::NodeEntry;
 use backend::app::configuration::drafts::EditBase;
 use backend::app::memory::tasks::PairSecret;
 use backend::repo::nodes::NewNode;
+use management::formats::{addresses, secret_marks};
 use model::ids::ConfVersion;
 use model::sentence;
 use model::sentence::{PlaceholderValue, Text};
@@ -29,10 +30,38 @@ const ROWS_MAX: usize = 200;
 #[derive(Debug, Clone, Default)]
 pub struct Fields(Vec<(String, String)>);
 
+/// The option that a field stands for, if it holds addresses or host names: `address` for `r1-a-address`.
+fn address_option(field: &str) -> Option<&str> {
+    let is_node_name = field.starts_with("node-") && field.ends_with("-name");
+    // These end with a node or a number.
+    if is_node_name || ["address-", "setup-address-", "lb-add-"].iter().any(|start| field.starts_with(start)) {
+        return Some("address");
+    }
+    let is_secret = field.split('-').any(secret_marks::is_secret);
+    field.rsplit('-').next().filter(|option| addresses::is_address_option(option) && !is_secret)
+}
+
 impl Fields {
+    fn with_plain_addresses(mut self) -> Self {
+        for (field, value) in &mut self.0 {
+            if let Some(option) = address_option(field) {
+                *value = addresses::convert(option, value);
+            }
+        }
+        self
+    }
+
+    /// Refuses an address with a character that could not be converted.
+    pub fn check_addresses(&self) -> Result<(), AppError> {
+        let mut fields = self.0.iter().filter(|(field, _)| address_option(field).is_some());
+        let fault =
+            fields.find_map(|(field, value)| Some(AppError::field(field, addresses::foreign_character(value)?)));
+        fault.map_or(Ok(()), Err)
+    }
+
     pub(in crate::http) async fn read(request: Request) -> Result<Self, PageError> {
         match timeout(BODY_WAIT, Form::<Vec<(String, String)>>::from_request(request, &())).await {
-            Ok(Ok(Form(fields))) => Ok(Self(fields)),
+            Ok(Ok(Form(fields))) => Ok(Self(fields).with_plain_addresses()),
             Ok(Err(rejection)) if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE => Err(PageError::TooLarge),
             Ok(Err(rejection)) => Err(PageError::Unreadable(rejection.to_string())),
             Err(_) => Err(PageError::TooSlow),
@@ -80,18 +109,25 @@ impl Fields {
         }
     }
 
-    /// The version that the page was based on, and the button that was clicked.
+    /// The version that the page was based on, and the button that was clicked. Every form that changes
+    /// cluster.conf calls this, so it also checks their addresses.
     pub fn base(&self) -> Result<EditBase, AppError> {
+        self.check_addresses()?;
         let version = self.text("base").parse().map(ConfVersion);
         let version =
             version.map_err(|_| AppError::Conflict("the form has no version number; reload the page".into()))?;
-        Ok(EditBase { version, to_draft: self.text("save") == "draft" })
+        Ok(EditBase { version, to_draft: matches!(self.text("save"), "draft" | "preview") })
     }
 
     /// Like `base`, for changes to a service's resources. Related changes should restart the service only once, so they
     /// are collected in a draft unless the user chose *Apply now*.
     pub fn base_of_tree(&self) -> Result<EditBase, AppError> {
         Ok(EditBase { to_draft: self.text("save") != "now", ..self.base()? })
+    }
+
+    /// Whether the user has clicked *Preview…*.
+    pub fn wants_preview(&self) -> bool {
+        self.text("save") == "preview"
     }
 
     /// All fields except internal ones, to show the form again.
@@ -163,6 +199,7 @@ impl Fields {
 
     /// Node rows; rows without a name are skipped.
     pub fn node_entries(&self) -> Result<Vec<NodeEntry>, AppError> {
+        self.check_addresses()?;
         let same = self.checked("same-secret").then(|| self.pair_secret(0)).flatten();
         let mut entries = Vec::new();
         for row in 0..self.rows("node") {

@@ -10,8 +10,10 @@ use model::sentence::Text;
 use views::components::form_errors::FormErrors;
 
 use super::error::PageError;
-use super::page::{Page, at, form_errors, go, render_refused};
+use super::forms::Fields;
+use super::page::{Page, form_errors, go, render_refused};
 use crate::http::configuration::conf::changed;
+use crate::http::configuration::origin::Origin;
 
 /// Where to go after a form is accepted.
 pub(in crate::http) enum NextPage {
@@ -33,19 +35,18 @@ impl NextPage {
     }
 
     /// The next page after a change that can move or stop running services. If the change was added to a draft for that
-    /// reason, the review comes first.
+    /// reason, or after *Preview…*, the preview comes first, and leads to `to`.
     pub(in crate::http) fn placement(
         cluster: &Cluster,
         to: String,
         what: impl Into<Text>,
-        base: EditBase,
+        (fields, base): (&Fields, EditBase),
         done: ChangeOutcome,
     ) -> Self {
-        if base.to_draft || done.draft != Some(1) {
-            return Self::version(to, what, done);
+        if fields.wants_preview() || (!base.to_draft && done.draft == Some(1)) {
+            return Self::Page(Origin::of_page(cluster, &to).preview_address(cluster));
         }
-        let text = "Not applied yet. Check the effect on your services, then apply the changes";
-        Self::message(at(cluster, "/draft"), text)
+        Self::version(to, what, done)
     }
 
     pub(in crate::http) fn task(id: &str) -> Self {

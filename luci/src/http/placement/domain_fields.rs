@@ -24,9 +24,13 @@ pub(in crate::http) fn sent_domain(fields: &Fields) -> Result<DomainSpec, AppErr
 
 /// The domain from a form, without validation.
 pub(in crate::http) fn typed_domain(fields: &Fields) -> DomainSpec {
-    let ordered = fields.checked("ordered");
-    let priority = |node: &str| fields.text(&format!("priority-{node}")).parse().ok().filter(|_| ordered);
-    let nodes = fields.all("node").into_iter();
+    let nodes = fields.all("node");
+    let typed = |node: &str| fields.text(&format!("priority-{node}")).parse::<u32>().ok();
+    // The script ticks the box when priorities are typed. Without it, the form says that they were equal before.
+    let are_typed = fields.checked("were-equal") && nodes.windows(2).any(|pair| typed(&pair[0]) != typed(&pair[1]));
+    let ordered = fields.checked("ordered") || are_typed;
+    let priority = |node: &str| typed(node).filter(|_| ordered);
+    let nodes = nodes.into_iter();
     DomainSpec {
         name: fields.text("name").into(),
         ordered,

@@ -100,7 +100,9 @@ async fn domain_page(
     let model = model_of(domain);
     let preview = DomainPreview::new(&course(&known.conf, &model));
     let used = !used_by.is_empty();
-    let losses = losses(&known.conf, &model, &owners(app, &known.cluster));
+    let owners = owners(app, &known.cluster);
+    let has_running_service = owners.keys().any(|name| used_by.iter().any(|user| user == name.as_str()));
+    let losses = losses(&known.conf, &model, &owners);
     let losses = losses.iter().map(|loss| LossLine::new(loss, used)).collect();
     let notes = domain_notes(&known.conf, &model, used || existing.is_none());
     let (mut shell, head) = frame(app, who, &known.cluster, "failover-domains").await?;
@@ -124,6 +126,7 @@ async fn domain_page(
         nofailback: domain.nofailback,
         nodes,
         used_by,
+        has_running_service,
         preview,
         losses,
         notes,
@@ -272,7 +275,8 @@ pub(in crate::http) async fn edit_domain(
         let message = sentence!("failover domain {name} changed", name);
         let done = app.change_placement(&who, &cluster, base, &message, make).await?;
         let what = sentence!("Failover domain {name} changed", name);
-        Ok(NextPage::placement(&cluster, at(&cluster, "/failover-domains"), what, base, done))
+        let to = at(&cluster, &format!("/failover-domains/{}", backend::url::part(domain.name.as_str())));
+        Ok(NextPage::placement(&cluster, to, what, (&fields, base), done))
     };
     let next = result.await;
     respond(&app, who, next, |who, errors| sent_form(&app, who, &cluster.name, Some(&name), (&fields, errors))).await

@@ -93,7 +93,7 @@ async fn save(app: App, cluster: Cluster, PostedForm { who, fields }: PostedForm
         let base = fields.base()?;
         let (edits, message) = read(&fields, &known(&app, &who, &cluster.name).await?.conf)?;
         let done = app.change_placement(&who, &cluster, base, &message, |_| Ok(edits.clone())).await?;
-        Ok(NextPage::placement(&cluster, at(&cluster, "/placement"), "Placement rules changed", base, done))
+        Ok(NextPage::placement(&cluster, at(&cluster, "/placement"), "Placement rules changed", (&fields, base), done))
     };
     let next = result.await;
     let form = async |who, errors| {

@@ -2,6 +2,7 @@
 
 use backend::app::resources::{AgentValidation, ResourceInput, ValidationStatus, agent_of, nodes_of};
 use backend::app::{App, AppError, Principal};
+use backend::repo::clusters::Cluster;
 use model::agents::mapping;
 use model::agents::metadata::{AgentClass, in_language};
 use model::conf::edit::{AttributeChanges, Attributes};
@@ -95,6 +96,13 @@ impl EditedResource {
     }
 }
 
+/// Whether one of these services has an owner.
+pub(super) fn any_runs(app: &App, cluster: &Cluster, services: &[ServiceName]) -> bool {
+    let snapshot = app.watchers.snapshot_or_unknown(cluster);
+    let running = snapshot.live().into_iter().flat_map(|status| &status.services).filter(|it| it.owner.is_some());
+    running.map(|service| &service.name).any(|name| services.contains(name))
+}
+
 /// The form page without the parts that differ between shared and private resources: paths, heading and users.
 pub(super) async fn page(
     app: &App,
@@ -133,6 +141,8 @@ pub(super) async fn page(
     let hidden = AGENT.iter().filter(|_| chosen);
     let hidden = hidden.filter_map(|name| Some((format!("a-{name}"), attributes.get(*name)?.clone()))).collect();
     Ok(ResourcePage {
+        is_running: false,
+        joins_running_service: false,
         shell,
         head,
         heading: Text::default(),

@@ -85,6 +85,7 @@ async fn page(
         action: own.clone().unwrap_or_else(|| format!("{root}/add-resource")),
         back: format!("{root}/resources"),
         delete: own.map(|own| format!("{own}/delete")),
+        is_running: form::any_runs(app, &cluster, &Vec::from_iter(used_by.iter().map(|it| ServiceName::parse(it)))),
         used_by,
         ..page
     })
@@ -193,7 +194,7 @@ pub(super) async fn edit(
     };
     let what = sentence!("Resource {name} changed", name);
     let next = result.await.and_then(|done| {
-        Ok(NextPage::placement(&cluster, at(&cluster, "/resources"), what, fields.base_of_tree()?, done))
+        Ok(NextPage::placement(&cluster, at(&cluster, "/resources"), what, (&fields, fields.base_of_tree()?), done))
     });
     respond(&app, who, next, |who, errors| page(&app, who, known, Some(&name), &after, at_fields(errors))).await
 }

@@ -142,6 +142,7 @@ async fn new_page(
     errors: FormErrors,
 ) -> Result<ResourcePage, PageError> {
     let root = service_address(&known.cluster, service.as_str());
+    let joins_running_service = form::any_runs(app, &known.cluster, std::slice::from_ref(service));
     let mut page = form::page(app, who, known, "services", subject, errors).await?;
     page.hidden.extend(spot.at.map(|at| ("at".to_owned(), at.to_string())));
     let title = page.title.clone();
@@ -151,6 +152,7 @@ async fn new_page(
         action: format!("{root}/add-resource"),
         back: root,
         parent: Some(spot.parent),
+        joins_running_service,
         expected: spot.expected,
         ..page
     })
@@ -195,8 +197,9 @@ pub(crate) async fn add_resource(
         done => done,
     };
     let to = service_address(&cluster, name.as_str());
-    let next =
-        done.and_then(|done| Ok(NextPage::placement(&cluster, to, "Resource added", fields.base_of_tree()?, done)));
+    let next = done.and_then(|done| {
+        Ok(NextPage::placement(&cluster, to, "Resource added", (&fields, fields.base_of_tree()?), done))
+    });
     let form = async |who, errors| {
         let known = known(&app, &who, &cluster.name).await?;
         new_page(&app, who, known, about, &subject, at_fields(errors)).await
@@ -273,6 +276,7 @@ async fn place_page(
     Ok(ResourcePage {
         heading: sentence!("{title} in {name}", title, name).into(),
         action: format!("{root}/resources/{place}"),
+        is_running: form::any_runs(app, &cluster, std::slice::from_ref(service)),
         back: root,
         expected,
         ..page
@@ -332,9 +336,9 @@ pub(crate) async fn edit_resource(
         change(&app, &who, &cluster, (&name, &place), &fields, &message, set).await
     };
     let to = service_address(&cluster, name.as_str());
-    let next = result
-        .await
-        .and_then(|done| Ok(NextPage::placement(&cluster, to, "Resource changed", fields.base_of_tree()?, done)));
+    let next = result.await.and_then(|done| {
+        Ok(NextPage::placement(&cluster, to, "Resource changed", (&fields, fields.base_of_tree()?), done))
+    });
     respond(&app, who, next, |who, errors| place_page(&app, who, known, about, &after, at_fields(errors))).await
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use backend::app::AppError;
+use management::formats::addresses::foreign_character;
 use model::conf::services::ldirectord::{METHODS, VirtualService, parse};
 use model::sentence;
 use views::resources::balancer::SCHEDULERS;
@@ -17,6 +18,11 @@ const SERVERS_MAX: usize = 256;
 
 /// The file with the entered changes.
 pub fn changed(config: &str, entered: &BalancerFields) -> Result<String, AppError> {
+    for (name, value) in entered.iter().filter(|(name, _)| name.starts_with("add") || *name == "servers") {
+        if let Some(fault) = foreign_character(value) {
+            return Err(AppError::field(format!("lb-{name}"), fault));
+        }
+    }
     let mut added: BTreeMap<u32, Vec<String>> = BTreeMap::new();
     for service in parse(config).services {
         added.insert(service.servers.last().map_or(service.line, |last| last.line), more_servers(&service, entered)?);

@@ -1,6 +1,8 @@
 //! The forms of Compose applications, replicated folders and the files of a service, and the log of a container. Each
 //! form shows a review, and starts its task when that review is accepted.
 
+use std::collections::BTreeSet;
+
 use axum::extract::{Path, Query, State};
 use axum::http::Uri;
 use axum::response::{IntoResponse, Redirect};
@@ -10,6 +12,9 @@ use backend::app::{App, AppError, Principal};
 use backend::repo::accounts::users::Role;
 use backend::repo::clusters::Cluster;
 use management::setup::applications::ImageSource;
+use management::wire::service_files::Programs;
+use model::conf::services::service_files::is_within;
+use model::conf::types::Service;
 use model::ids::ServiceName;
 use model::sentence;
 use procedures::service_files::{FileChoice, NONE};
@@ -77,6 +82,7 @@ fn procedure_input<T: DeserializeOwned>(form: Form, fields: &Fields, mut others:
 
 fn change(FormSubject { form, service, folder }: &FormSubject, fields: &Fields) -> Result<ReviewedChange, AppError> {
     let text = |name: &str| fields.text(&format!("a-{name}")).to_owned();
+    fields.check_addresses()?;
     let nodes = fields.all("node").join(",");
     Ok(match form {
         Form::AddApplication => {
@@ -93,6 +99,11 @@ fn change(FormSubject { form, service, folder }: &FormSubject, fields: &Fields) 
         Form::GrowFolder => ReviewedChange::GrowFolder { name: folder.clone(), size: text("size") },
         Form::SyncFiles => {
             let mut choice: FileChoice = procedure_input(*form, fields, json!({}))?;
+            let ticked = fields.all("path").into_iter().chain(fields.optional("a-paths"));
+            choice.paths = Vec::from_iter(ticked).join(",");
+            if choice.paths.is_empty() && fields.checked("lists-paths") {
+                choice.paths = NONE.to_owned();
+            }
             // The form shows the declared exceptions, so an empty field removes them.
             if choice.except.is_empty() {
                 choice.except = NONE.to_owned();
@@ -101,6 +112,22 @@ fn change(FormSubject { form, service, folder }: &FormSubject, fields: &Fields) 
         }
         Form::RemoveFolder => ReviewedChange::RemoveFolder { name: folder.clone() },
     })
+}
+
+/// The declared and the proposed paths of a service, and whether each is ticked.
+async fn offered_paths(
+    app: &App,
+    cluster: &Cluster,
+    service: &Service,
+    sent: Option<&Fields>,
+) -> Result<Vec<(String, bool)>, AppError> {
+    let mut proposed = Box::pin(app.proposed_files(cluster, &service.name, &Programs::of(service))).await?;
+    proposed.retain(|path| !service.files.paths.iter().any(|root| is_within(path, root)));
+    let declared = Vec::from_iter(service.files.paths.iter().cloned());
+    let usual = if declared.is_empty() { &proposed } else { &declared };
+    let ticked = sent.map_or_else(|| usual.clone(), |sent| sent.all("path"));
+    let all = BTreeSet::from_iter(declared.iter().chain(&proposed).chain(&ticked));
+    Ok(all.into_iter().map(|path| (path.clone(), ticked.contains(path))).collect())
 }
 
 async fn page(
@@ -122,7 +149,13 @@ async fn page(
     let [fields, more] = subject.fields(&conf, |name| Some(sent?.text(&format!("a-{name}")).to_owned()));
     let chosen = sent.map(|fields| fields.all("node")).unwrap_or_default();
     let nodes = subject.nodes(&conf).into_iter().map(|node| (chosen.iter().any(|name| name == node.as_str()), node));
+    let paths = match conf.service(&subject.service).filter(|_| subject.form == Form::SyncFiles) {
+        Some(service) => offered_paths(app, cluster, service, sent).await?,
+        None => Vec::new(),
+    };
     Ok(ReviewedPage {
+        paths,
+        version: sent.and_then(|sent| sent.optional("a-version")).unwrap_or_default(),
         shell,
         head,
         action: format!("{root}/{}", subject.form.name()),
@@ -164,9 +197,7 @@ async fn show(
     Query(query): Query<RouteParameters>,
 ) -> Page {
     let mut page = page(&app, who, &cluster, subject(&uri, &path.service, &query.folder)?, None).await?;
-    for field in page.fields.iter_mut().filter(|field| field.name == "version") {
-        field.value.clone_from(&query.version);
-    }
+    page.version = query.version;
     render(&page)
 }
 

@@ -93,6 +93,7 @@ async fn new_form(
 
 fn entries(fields: &Fields) -> Result<NewDatabase, AppError> {
     let text = |name: &str| fields.text(name).to_owned();
+    fields.check_addresses()?;
     // Without a node, the option would mean all of them.
     if fields.all("node").is_empty() {
         return Err(AppError::field("nodes", sentence!("a replicated database needs at least two nodes")));

@@ -189,7 +189,7 @@ async fn save(
     }
     let done = app.change_conf(who, cluster, base, sentence!("{name} added", name), |_| Ok(all)).await?;
     let address = service_address(cluster, name.as_str());
-    Ok(NextPage::placement(cluster, address, sentence!("Service {bare} created", bare), asked, done))
+    Ok(NextPage::placement(cluster, address, sentence!("Service {bare} created", bare), (fields, asked), done))
 }
 
 pub(crate) async fn edit(
@@ -213,7 +213,13 @@ pub(crate) async fn edit(
         };
         let message = sentence!("properties of {name} changed", name);
         let done = app.change_placement(&who, &cluster, base, &message, make).await?;
-        Ok(NextPage::placement(&cluster, service_address(&cluster, name.as_str()), "Properties changed", base, done))
+        Ok(NextPage::placement(
+            &cluster,
+            service_address(&cluster, name.as_str()),
+            "Properties changed",
+            (&fields, base),
+            done,
+        ))
     };
     let next = result.await;
     let form = async |who, errors| {

@@ -10,9 +10,15 @@ use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use model::ids::NodeName;
 use model::sentence;
+use model::sentence::Text;
+use procedures::service_files::PROPOSED;
+use views::components::fields::Field;
 use views::components::form_errors::FormErrors;
 use views::resources::proposals::shared_disks;
-use views::services::templates::{ENTRIES, ReviewPanel, ServiceTemplatePage, template_fields};
+use views::services::reviewed::source_nodes;
+use views::services::templates::{
+    DataChoice, ENTRIES, FilesChoice, ReviewPanel, ServiceTemplatePage, template_field, template_fields,
+};
 
 use super::panels::service_address;
 use crate::http::configuration::conf::{changed, frame, known};
@@ -25,22 +31,50 @@ fn found(id: &str) -> Result<ServiceTemplate, AppError> {
     ServiceTemplate::parse(id).ok_or_else(|| AppError::NoSuch { what: "template", name: id.to_owned() })
 }
 
+/// The place of the data as it was sent. Forms of earlier releases have only the fields for the size and the disk.
+fn chosen_data(template: ServiceTemplate, sent: &Fields) -> &str {
+    match sent.text("data") {
+        "" if !sent.text("a-fs-device").is_empty() => "disk",
+        "" if !sent.text("a-fs-size").is_empty() || template == ServiceTemplate::Nfs => "folder",
+        "" => "local",
+        chosen => chosen,
+    }
+}
+
+/// `unit`: the server that the user has chosen from the list.
 async fn page(
     app: &App,
     who: Principal,
     cluster: &str,
-    template: ServiceTemplate,
+    (template, unit): (ServiceTemplate, Option<&str>),
     sent: Option<&Fields>,
 ) -> Result<ServiceTemplatePage, PageError> {
     let known = known(app, &who, cluster).await?;
     let (shell, head) = frame(app, who, &known.cluster, "services").await?;
-    let text = |name: &str| sent.map(|fields| fields.text(name).to_owned()).unwrap_or_default();
+    let empty = Fields::default();
+    let fields = sent.unwrap_or(&empty);
+    let text = |name: &str| fields.text(name).to_owned();
+    let field = |key: &str| Vec::from_iter(template_field(template, key, text));
     let [main, more] = template_fields(template, !known.conf.has_fence_methods(), text);
-    let (mut data, main): (Vec<_>, Vec<_>) = main.into_iter().partition(|field| field.name.starts_with("fs-"));
-    if let Some(disk) = data.first_mut() {
-        disk.choices = shared_disks(&app.seen_storage(&known.cluster).await?);
+    let offers = Box::pin(app.template_offers(&known.cluster, template, unit)).await?;
+    let mut data = None;
+    if template != ServiceTemplate::Vm {
+        let mut disks = shared_disks(&app.seen_storage(&known.cluster).await?);
+        let chosen = chosen_data(template, fields).to_owned();
+        // The disk may have left the list, which the preview then explains.
+        if chosen.starts_with('/') && disks.iter().all(|(path, _)| *path != chosen) {
+            disks.push((chosen.clone(), Text::default()));
+        }
+        data = Some(DataChoice { chosen, disks, size: field("size"), device: field("device") });
     }
-    Ok(ServiceTemplatePage {
+    // The settings of a web server change often, and are the same on all nodes.
+    let is_usual = matches!(template, ServiceTemplate::Apache | ServiceTemplate::Nginx);
+    let files = offers.files.clone().map(|paths| {
+        let is_chosen = sent.map_or(is_usual && !paths.is_empty(), |sent| sent.checked("sync-settings"));
+        let from = field("files_from").into_iter().map(|field| Field { choices: source_nodes(&known.conf), ..field });
+        FilesChoice { is_chosen, paths, from: from.collect() }
+    });
+    let mut page = ServiceTemplatePage {
         shell,
         head,
         template,
@@ -49,22 +83,46 @@ async fn page(
         domains: known.conf.domains.iter().map(|domain| domain.name.to_string()).collect(),
         main,
         data,
+        files,
+        units: Vec::new(),
         more,
         base: known.base(),
-        save: text("save"),
         cluster: known.cluster.name,
         errors: FormErrors::default(),
         review: None,
         running: RunningServers::default(),
-    })
+    };
+    page.offer(&offers, sent.map(|sent| sent.all("further-unit")).as_deref());
+    if template == ServiceTemplate::Systemd && sent.is_none() {
+        page.list_servers(offers.running, unit);
+    }
+    Ok(page)
 }
 
 pub(in crate::http) async fn form(app: &App, who: Principal, cluster: &Cluster, id: &str, unit: Option<&str>) -> Page {
-    let mut page = page(app, who, &cluster.name, found(id)?, None).await?;
-    if page.template == ServiceTemplate::Systemd {
-        page.propose(Box::pin(app.running_servers(cluster)).await, unit);
+    let template = found(id)?;
+    let unit = unit.filter(|_| template == ServiceTemplate::Systemd);
+    render(&Box::pin(page(app, who, &cluster.name, (template, unit), None)).await?)
+}
+
+/// The size of the replicated folder and the shared disk. The field of an answer that is not chosen is hidden.
+fn size_and_device(fields: &Fields) -> Result<(Option<String>, Option<String>), AppError> {
+    let size = fields.optional("a-fs-size");
+    let device = fields.optional("a-fs-device");
+    match fields.text("data") {
+        "" => Ok((size, device)),
+        "local" => Ok((None, None)),
+        "folder" if size.is_none() => Err(AppError::field("size", "enter the size of the replicated folder")),
+        "folder" => Ok((size, None)),
+        "disk" if device.is_none() => Err(AppError::field("device", "enter the path of the shared disk")),
+        "disk" => Ok((None, device)),
+        listed => Ok((None, Some(listed.to_owned()))),
     }
-    render(&page)
+}
+
+/// The ticked values and the typed ones as one list.
+fn joined(ticked: impl IntoIterator<Item = String>, typed: Option<String>) -> Option<String> {
+    ticked.into_iter().chain(typed).reduce(|all, one| format!("{all},{one}"))
 }
 
 /// The forms of earlier releases had fields for paths, which the nodes now report. A script may still send them.
@@ -86,6 +144,11 @@ fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<ServiceFromTempl
     check_service_name(fields.text("name"))?;
     refuse_unknown_entries(fields)?;
     let unknown_cloud = || AppError::field("cloud", "unknown cloud");
+    let (size, device) = size_and_device(fields)?;
+    let files =
+        joined(fields.checked("sync-settings").then(|| PROPOSED.to_owned()), fields.optional("a-program-files"));
+    // Without the box, the node alone selects the proposed files.
+    let has_source = files.is_some() || !fields.checked("data");
     Ok(ServiceFromTemplate {
         template,
         name: fields.text("name").to_owned(),
@@ -95,15 +158,15 @@ fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<ServiceFromTempl
         cloud: fields.optional("a-ip-cloud").map(|id| Cloud::parse(&id).ok_or_else(unknown_cloud)).transpose()?,
         route_table: fields.optional("a-ip-route-table"),
         probe_port: fields.number("a-ip-probe-port", "the port")?,
-        device: fields.optional("a-fs-device"),
-        size: fields.optional("a-fs-size"),
+        device,
+        size,
         space: fields.optional("a-folder-space"),
         mountpoint: fields.optional("a-fs-mountpoint"),
-        source: fields.optional("source").map(NodeName::from),
+        source: fields.optional("source").filter(|_| fields.text("data") != "local").map(NodeName::from),
         unit: fields.optional("a-program-unit"),
-        units: fields.optional("a-program-units"),
-        files: fields.optional("a-program-files"),
-        files_from: fields.optional("a-program-files-from"),
+        units: joined(fields.all("further-unit"), fields.optional("a-program-units")),
+        files,
+        files_from: fields.optional("a-program-files-from").filter(|_| has_source),
         file: fields.optional("a-program-file"),
         port: fields.number("a-program-port", "the port")?,
         page: fields.optional("a-program-page"),
@@ -113,6 +176,7 @@ fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<ServiceFromTempl
         require_fencing: (fields.text("a-ip-require-fencing") == "0").then_some(false),
         gateway: fields.optional("a-ip-gateway"),
         accept: false,
+        is_from_console: true,
     })
 }
 
@@ -133,7 +197,11 @@ pub(in crate::http) async fn create(
 ) -> Page {
     let template = found(fields.text("template"))?;
     let created = async {
-        let form = TemplateSubmission { base: fields.base_of_tree()?, accepted: fields.text("accept") };
+        let mut base = fields.base_of_tree()?;
+        let wants_preview = fields.wants_preview();
+        base.to_draft &= !wants_preview || fields.checked("accept-draft");
+        let accepted = fields.text(if fields.checked("accept-draft") { "accept-draft" } else { "accept" });
+        let form = TemplateSubmission { base, accepted, wants_preview };
         Box::pin(app.create_service(&who, &cluster, wanted(template, &fields)?, Some(form))).await
     };
     let created = created.await;
@@ -147,7 +215,8 @@ pub(in crate::http) async fn create(
         Ok(TemplateOutcome::Review(review)) => (Some(review), FormErrors::default()),
         Err(error) => (None, in_form(form_errors(error)?)),
     };
-    let page = page(&app, who, &cluster.name, template, Some(&fields)).await?;
+    let unit = fields.optional("a-program-unit");
+    let page = Box::pin(page(&app, who, &cluster.name, (template, unit.as_deref()), Some(&fields))).await?;
     let page = ServiceTemplatePage { errors, review: review.as_deref().map(ReviewPanel::new), ..page };
     if review.is_some_and(|review| !review.has_errors()) { render(&page) } else { render_refused(&page) }
 }

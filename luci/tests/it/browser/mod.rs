@@ -3,6 +3,7 @@
 mod actions;
 mod building;
 mod everyday;
+mod forms;
 mod link;
 pub(crate) mod pages;
 mod states;

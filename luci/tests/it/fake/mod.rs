@@ -324,6 +324,7 @@ impl Fake {
             .route(path::WHY, get(why))
             .route(path::NODE_WHY, get(node_why))
             .route(path::PREDICT, post(predict))
+            .route(path::CONF_TRY, post(try_conf))
             .route(path::SURVIVAL, post(survival))
             .route(path::RISKS, post(accept_risk))
             .route(path::TRIALS, post(repeat_checks))
@@ -1515,6 +1516,14 @@ async fn predict(State(server): State<Server>, Json(assumption): Json<Assumption
     }
     let status = server.fake.status(&server.name);
     Json(server.fake.world.lock().expect("lock").predict(&assumption, &status)).into_response()
+}
+
+/// The name of node2 resolves to 10.0.0.222.
+async fn try_conf(Json(check): Json<management::wire::api::CheckConf>) -> Response {
+    let of_node2 = [10, 0, 0, 222].into();
+    let used = model::conf::services::addresses::address_uses(&load(&check.text)).remove(&of_node2);
+    let findings = Vec::from_iter(used.map(|used| used.of_node(of_node2, "node2")));
+    Json(management::wire::api::CheckConfResponse { findings }).into_response()
 }
 
 /// Tries only nodes: a service stays down if its restricted domain has no other node in service.

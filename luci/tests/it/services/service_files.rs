@@ -27,6 +27,17 @@ async fn files_are_declared_after_a_choice_and_their_versions_are_listed() {
     let page = stage.browser.wait_for(WEB, "restore-files-0-91be07f3").await;
     assert!(page.body.contains("shop.conf") && !page.body.contains("<b>shop"), "{}", page.body);
     assert!(stage.browser.get(&format!("{form}?version=0-91be07f3")).await.body.contains("value=\"0-91be07f3\""));
+    assert!(!page.body.contains("restore-files-1-5c01d2aa") && !page.text().contains("5c01d2aa"), "{}", page.text());
+    assert!(page.text().contains("Version 1 current") && page.text().contains("Failover domain east"));
+    let listed = stage.browser.get(form).await;
+    assert!(listed.body.contains("name=\"path\" value=\"/opt/shop\"") && !listed.text().contains("proposed"));
+    let fewer = [("lists-paths", "yes"), ("path", "/etc/apache2"), ("a-from", "node1")];
+    for (fields, change) in
+        [(&fewer[..], "Stop synchronizing /opt/shop"), (&fewer[..1], "Stop synchronizing the files")]
+    {
+        let preview = stage.browser.submit(form, form, fields).await.text();
+        assert!(preview.contains(change), "{preview}");
+    }
 
     let mut script = Script::new(&stage.luci, Role::Administrator).await;
     assert_eq!(script.get(API).await["versions"][0]["id"], "1-5c01d2aa");

@@ -44,8 +44,9 @@ impl Stage {
     }
 }
 
+/// The form also asks for the list of servers, which has no settings.
 fn settings(facts: &mut ServerFacts) -> &mut Settings {
-    facts.settings.as_mut().expect("settings")
+    facts.settings.get_or_insert_default()
 }
 
 #[tokio::test]
@@ -153,7 +154,10 @@ async fn faults_of_a_node_are_named_and_nothing_is_changed() {
     let cases: [Case; 9] = [
         (|facts| facts.program = None, "redis-server is not installed on node2"),
         (|facts| settings(facts).port = 6380, "different ports: 6379 (node1), 6380 (node2)"),
-        (|facts| settings(facts).data.as_mut().unwrap().user_id = Some(7), "different IDs: 104 (node1), 7 (node2)"),
+        (
+            |facts| settings(facts).data.get_or_insert_default().user_id = Some(7),
+            "different IDs: 104 (node1), 7 (node2)",
+        ),
         (|facts| settings(facts).login = Login::OwnPassword, "has a password only on node2"),
         (
             |facts| settings(facts).login = Login::Passwordless { file: "/etc/a".into(), setting: "nopass".into() },
@@ -164,8 +168,8 @@ async fn faults_of_a_node_are_named_and_nothing_is_changed() {
             "Port 6379 is in use by haproxy on node2",
         ),
         (|facts| facts.disk = None, "does not exist on node2"),
-        (|facts| facts.disk.as_mut().unwrap().content = Some("xfs".into()), "is not the same disk on all nodes"),
-        (|facts| facts.disk.as_mut().unwrap().users.push("/srv".into()), "is in use on node2"),
+        (|facts| facts.disk.get_or_insert_default().content = Some("xfs".into()), "is not the same disk on all nodes"),
+        (|facts| facts.disk.get_or_insert_default().users.push("/srv".into()), "is in use on node2"),
     ];
     let mut stage = cluster().await;
     let digest = stage.review(&REDIS).await.hidden("accept").expect("a review");
@@ -187,13 +191,71 @@ async fn data_on_a_local_disk_gets_a_warning_in_every_language() {
     let fields = [("template", "postgresql"), ("name", "db"), ("a-ip-address", "10.0.0.6")];
     let review = stage.review(&fields).await.text();
     assert!(review.contains("The data in /var/lib/postgresql stays on the local disk of each node"), "{review}");
-    assert!(review.contains("(size=20G)") && review.contains("mountpoint=/var/lib/postgresql size=20G"), "{review}");
+    assert!(
+        review.contains("choose a replicated folder or a shared disk below") && !review.contains("ccs"),
+        "{review}"
+    );
     for language in ["zh-CN", "zh-TW"] {
         stage.done("/account", "/account/preferences", &[("language", language)]).await;
         let page = stage.review(&fields).await.body;
         let review = page.split_once("data-test=\"template-review\"").expect("review").1;
         assert!(!review.contains("lang=\"en\"") && !review.contains("data-missing"), "{language}: {review}");
     }
+}
+
+#[tokio::test]
+async fn form_offers_what_the_nodes_have_and_reads_its_boxes() {
+    fn with_php(facts: &mut ServerFacts) {
+        let profile = |unit: &str| Profile { unit: unit.into(), ..Profile::default() };
+        facts.running.iter_mut().for_each(|all| all.extend(["nginx.service", "php-fpm.service"].map(profile)));
+        facts.profile = Some(Profile::default());
+        let php = Program { name: "php-fpm.service".into(), is_running: true, starts_at_boot: true };
+        facts.units.insert(php.name.clone(), (php, Profile::default()));
+    }
+    let mut stage = cluster().await;
+    stage.fake.change(|world| world.protocol = Some(model::feature::PROTOCOL));
+    stage.change_server("node1", with_php);
+    stage.change_server("node2", with_php);
+    let form = stage.browser.wait_for(&format!("{PAGE}?template=nginx"), "sync-settings").await;
+    let control = |id: &str| form.body.split_once(&format!("id=\"{id}\"")).expect(id).1.split('>').next().unwrap();
+    assert!(control("sync-settings").contains("checked") && form.body.contains("<code>/etc/apache2</code>"));
+    assert!(control("data-local").contains("checked") && !control("unit-php-fpm.service").contains("checked"));
+    assert!(!form.body.contains("unit-nginx.service") && !form.text().contains("proposed"), "{}", form.text());
+
+    let web =
+        [("template", "nginx"), ("name", "shop"), ("a-ip-address", "10。0。0。6/255.255.255.0"), ("save", "preview")];
+    let boxes = [("data", "local"), ("a-fs-size", "1G"), ("further-unit", "php-fpm.service"), ("sync-settings", "on")];
+    let fields = [&web[..], &boxes].concat();
+    let asked = stage.review(&fields).await.body;
+    let place = |part: &str| asked.find(part).expect(part);
+    assert!(place("template-review") < place("id=\"a-program-files-from\""), "the preview asks for the node");
+    assert!(place("id=\"a-program-files-from\"") < place("id=\"name\""), "and stands above the entries");
+    let task = stage.create_from_template(&[&fields[..], &[("a-program-files-from", "node2")]].concat()).await;
+    stage.browser.wait_for(&task, "data-test=\"task-done\"").await;
+    let conf = stage.conf("node1");
+    for part in ["files=\"/etc/apache2\"", "unit=\"php-fpm.service\"", "address=\"10.0.0.6/24\""] {
+        assert!(conf.contains(part) && !conf.contains("<fs "), "{part}: {conf}");
+    }
+}
+
+#[tokio::test]
+async fn preview_creates_nothing_and_names_what_is_missing() {
+    let mut stage = cluster().await;
+    let app = [("template", "systemd"), ("name", "app"), ("a-program-unit", "app.service"), ("save", "preview")];
+    for (more, words) in [
+        (("data", "folder"), "enter the size of the replicated folder"),
+        (("data", "disk"), "enter the path of the shared disk"),
+        (("a-ip-address", "10.0.0.222"), "10.0.0.222 is the address of node2"),
+    ] {
+        let refused = stage.review(&[&app[..], &[more]].concat()).await;
+        assert!(refused.status == 422 && refused.text().contains(words), "{}", refused.text());
+    }
+    let listed = stage.review(&[&app[..], &[("data", "/dev/disk/by-id/wwn-1")]].concat()).await.text();
+    assert!(listed.contains("file system on the blank disk /dev/disk/by-id/wwn-1"), "{listed}");
+    let digest = stage.review(&app).await.hidden("accept-draft").expect("a preview without findings");
+    let drafted = stage.review(&[&app[..], &[("accept-draft", digest.as_str())]].concat()).await;
+    assert_eq!(drafted.location.as_deref(), Some("/clusters/alpha/draft"));
+    assert!(!stage.conf("node1").contains("app.service"));
 }
 
 #[tokio::test]

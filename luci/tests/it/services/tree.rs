@@ -267,7 +267,11 @@ async fn a_new_service_and_its_resources_can_be_applied_at_once_but_what_a_runni
     let changed = [("a-name", "run"), ("a-file", "/etc/init.d/other"), ("save", "now")];
     let own = format!("{SERVICE}/resources/0");
     let answer = stage.done(&own, &own, &changed).await;
-    assert_eq!(answer.location.as_deref(), Some("/clusters/alpha/draft"), "the service would restart a part");
+    assert_eq!(
+        answer.location.as_deref(),
+        Some("/clusters/alpha/draft?back=/services/service%253Aweb"),
+        "the service would restart a part"
+    );
     assert!(!stage.conf("node1").contains("/etc/init.d/other"));
 }
 
@@ -420,7 +424,7 @@ async fn a_shared_resource_in_use_is_changed_and_deleted_in_a_draft_with_its_use
     let page = "/clusters/alpha/resources/ip/10.0.0.7";
     stage.done(page, &format!("{page}/delete"), &[("detach", "on")]).await;
     let review = stage.browser.get("/clusters/alpha/draft").await;
-    assert!(review.text().contains("Changes (2)"), "{}", review.text());
+    assert!(review.text().contains("Your edits (2)"), "{}", review.text());
     stage.apply().await;
     let conf = stage.conf("node1");
     assert!(!conf.contains("10.0.0.7") && !conf.contains("10.0.0.8"), "{conf}");

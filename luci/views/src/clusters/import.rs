@@ -11,6 +11,9 @@ use crate::Shell;
 use crate::components::form_errors::FormErrors;
 use crate::components::node_row::NodeRowForm;
 
+/// Encoded as a form, this still fits into a request.
+const PASTED_CIB_KIB: usize = 2048;
+
 #[derive(Debug, Template)]
 #[template(path = "clusters/import.html")]
 pub struct ImportPage {
@@ -30,6 +33,16 @@ impl ImportPage {
 
     fn is_heartbeat(&self) -> bool {
         self.files.format() == Format::Heartbeat
+    }
+
+    /// The largest file that the form accepts. The status section of a CIB is large, and dropped before the import.
+    fn limit_kib(&self, field: &str) -> usize {
+        let is_cib = field == "cib" && !self.is_heartbeat();
+        if is_cib { PASTED_CIB_KIB } else { imports::BYTES_MAX / 1024 }
+    }
+
+    fn file_names(&self) -> String {
+        Vec::from_iter(self.file_fields().into_iter().map(|(_, name, _)| name)).join(", ")
     }
 
     fn address(&self) -> &'static str {

@@ -31,12 +31,18 @@ pub struct ReviewPage {
     pub head: HeadPanel,
     pub cluster: String,
     pub base: String,
+    /// The page on which the change began: as a hidden field, and as a link.
+    pub origin: String,
+    pub back: String,
     pub steps: Vec<Text>,
     pub words: Vec<Text>,
     pub rows: Vec<DiffRow>,
     /// The `ccs` commands that do the same.
     pub commands: Vec<String>,
+    /// Errors, the warnings that the draft adds, and the rest.
     pub findings: Vec<FindingLine>,
+    pub warnings: Vec<FindingLine>,
+    pub lesser_findings: Vec<FindingLine>,
     /// Errors that block applying the draft.
     pub blocked: usize,
     pub moved: Option<ConcurrentChanges>,

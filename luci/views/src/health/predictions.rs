@@ -1,20 +1,26 @@
 //! Pages that explain the state of a service check by check, and predict the effect of changes. All sentences come from
 //! the engine.
 
+use std::collections::BTreeMap;
+
 use askama::Template;
 use backend::app::health::predictions::MemberResponse;
 use backend::language::filters;
 use model::conf::changes::delta::{Delta, ServiceChange, ServiceDelta};
-use model::ids::NodeName;
+use model::ids::{NodeName, ResourceName, ServiceName};
 use model::placement::why::{Explanation, NodeEligibility, NodeExplanation, Prediction, Test, TestOutcome};
 use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::Text;
+use model::status::ClusterStatus;
 
 use super::readiness;
 use crate::components::badge::{self, Badge, Kind};
 use crate::layout::header::HeadPanel;
+use crate::resources::kinds::kind_title;
 use crate::{Shell, time};
+
+const NOT_CONFIGURED: Badge = Badge { kind: Kind::Off, word: "not configured" };
 
 /// A check and its result.
 #[derive(Debug)]
@@ -189,7 +195,7 @@ impl PredictionView {
             service: change.service.to_string(),
             from: place(&change.from),
             to: match change.to.0 {
-                ServiceState::Uninitialized => Badge { kind: Kind::Off, word: "not configured" },
+                ServiceState::Uninitialized => NOT_CONFIGURED,
                 state => badge::service(state),
             },
             on: change.to.1.as_ref().map(|node| sentence!("on {node}", node).into()).unwrap_or_default(),
@@ -277,12 +283,32 @@ pub struct EffectLine {
     pub service: String,
     pub badge: Badge,
     /// Effects as labelled lists.
-    pub lists: Vec<(&'static str, String)>,
+    pub lists: Vec<(&'static str, Text)>,
 }
 
 /// Effects of a version on the resources of running services.
-pub fn effects(delta: &Delta) -> Vec<EffectLine> {
-    delta.services.iter().map(effect).collect()
+pub fn effects(delta: &Delta, status: Option<&ClusterStatus>) -> Vec<EffectLine> {
+    let line = |service: &ServiceDelta| match is_stopped(status, &service.name) {
+        true => {
+            let word = if service.change == ServiceChange::Removed { "removed" } else { "stays stopped" };
+            EffectLine { service: service.name.to_string(), badge: Badge { kind: Kind::Off, word }, lists: Vec::new() }
+        }
+        false => effect(service),
+    };
+    delta.services.iter().map(line).collect()
+}
+
+/// Whether the service is known to run nowhere.
+pub fn is_stopped(status: Option<&ClusterStatus>, service: &ServiceName) -> bool {
+    status.and_then(|status| status.service(service)).is_some_and(|it| it.owner.is_none() && it.running_on().is_empty())
+}
+
+/// `IP address 192.0.2.10` for `ip:192.0.2.10`.
+pub fn resource_title(resource: &ResourceName) -> Text {
+    match resource.as_str().split_once(':') {
+        Some((kind, name)) => sentence!("{what} {name}", what = kind_title(kind), name).into(),
+        None => resource.as_str().into(),
+    }
 }
 
 fn effect(service: &ServiceDelta) -> EffectLine {
@@ -294,15 +320,9 @@ fn effect(service: &ServiceDelta) -> EffectLine {
         ServiceChange::Changed => Badge { kind: Kind::Warn, word: "partial restart" },
     };
     let tree = &service.tree;
-    let lists = [
-        ("stop", &tree.stop),
-        ("start", &tree.start),
-        ("reconfigure", &tree.reconfigure),
-        ("keep running", &tree.keep),
-    ];
+    let lists = [("Stops", &tree.stop), ("Starts", &tree.start), ("Reconfigures", &tree.reconfigure)];
     let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
-    let join =
-        |names: &[model::ids::ResourceName]| names.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let join = |names: &[ResourceName]| Text::list(names.iter().map(resource_title));
     EffectLine {
         service: service.name.to_string(),
         badge,
@@ -317,4 +337,40 @@ pub struct DraftPrediction {
     pub prefers_other_node: bool,
     pub effects: Vec<EffectLine>,
     pub predicted: Result<PredictionView, Text>,
+}
+
+/// What a draft does to one service: to its resources, and to where it runs.
+#[derive(Debug)]
+pub struct ServiceOutcome<'a> {
+    pub service: &'a str,
+    pub effect: Option<&'a EffectLine>,
+    pub change: Option<&'a ChangeLine>,
+}
+
+impl ServiceOutcome<'_> {
+    /// The prediction is more exact than the configuration, except for a service that no longer exists.
+    pub fn predicted(&self) -> Option<&ChangeLine> {
+        self.change.filter(|change| change.to != NOT_CONFIGURED || self.effect.is_none())
+    }
+}
+
+impl DraftPrediction {
+    pub fn refusal(&self) -> Option<&Text> {
+        self.predicted.as_ref().ok()?.refused.as_ref()
+    }
+
+    pub fn outcomes(&self) -> Vec<ServiceOutcome<'_>> {
+        let changes = self.predicted.as_ref().map_or(&[][..], |predicted| &predicted.changes);
+        let mut outcomes = BTreeMap::new();
+        for effect in &self.effects {
+            let service = effect.service.as_str();
+            outcomes.insert(service, ServiceOutcome { service, effect: Some(effect), change: None });
+        }
+        for change in changes {
+            let service = change.service.as_str();
+            outcomes.entry(service).or_insert(ServiceOutcome { service, effect: None, change: None }).change =
+                Some(change);
+        }
+        outcomes.into_values().collect()
+    }
 }

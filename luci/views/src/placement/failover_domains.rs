@@ -45,6 +45,8 @@ pub struct DomainPage {
     pub nofailback: bool,
     pub nodes: Vec<DomainNode>,
     pub used_by: Vec<String>,
+    /// A change is then previewed first.
+    pub has_running_service: bool,
     /// Where the domain's services run as nodes fail, based on the current form values.
     pub preview: DomainPreview,
     /// Where the domain's services run after one or two nodes fail.
@@ -60,6 +62,10 @@ pub struct DomainPage {
 }
 
 impl DomainPage {
+    fn has_equal_priorities(&self) -> bool {
+        !self.ordered && self.nodes.windows(2).all(|pair| pair[0].priority == pair[1].priority)
+    }
+
     /// Path for deleting the domain.
     pub fn delete_action(&self) -> String {
         let name = self.existing.as_deref().unwrap_or_default();

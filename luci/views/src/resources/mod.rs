@@ -81,6 +81,9 @@ impl CheckedPanel {
 #[derive(Debug, Template)]
 #[template(path = "resources/resource.html")]
 pub struct ResourcePage {
+    /// The resource is part of a running service, or is being added to one.
+    pub is_running: bool,
+    pub joins_running_service: bool,
     pub shell: Shell,
     pub head: HeadPanel,
     pub heading: Text,

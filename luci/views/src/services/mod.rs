@@ -62,6 +62,7 @@ pub struct ServicePanel {
     pub flags: Vec<&'static str>,
     pub owner: NameOrLabel,
     pub why: Text,
+    pub domain: Option<String>,
     /// How many of its resources run; `None` if that is unknown.
     pub resource_summary: Option<Text>,
     pub since: String,
@@ -134,6 +135,7 @@ impl ServicePanel {
             flags: status.map(flags).unwrap_or_default(),
             owner: status.map_or(NameOrLabel::Word("unknown"), owner_text),
             why: status.map_or_else(|| "waiting for status from the cluster".into(), why),
+            domain: conf.and_then(|conf| conf.service(name)?.domain.as_ref()).map(ToString::to_string),
             resource_summary: status.filter(|_| live.is_some()).and_then(resource_summary),
             since: status
                 .and_then(|status| state_since(status, snapshot))

@@ -24,9 +24,8 @@ const IMAGES: &[(&str, &str)] = &[
     ("former", "Those before the last update"),
     ("same", "The same ones, without a restart"),
 ];
-pub(super) const FILES_HELP: &str =
-    "Paths, separated by commas. Enter “proposed” for the settings of the server, or “none”.";
-pub(super) const FILES_FROM_HELP: &str = "A node. Required if the nodes have different settings.";
+pub(super) const FILES_HELP: &str = "Full paths of files or folders, separated by commas.";
+pub(super) const FILES_FROM_HELP: &str = "Choose a node if the nodes have different settings.";
 pub(super) const SPACE_HELP: &str =
     "NODE/GROUP, NODE/DISK or NODE/file. Default: a volume group with room, else an empty disk, else a file.";
 
@@ -105,6 +104,12 @@ impl Form {
     }
 }
 
+/// The options for the node whose data or files are copied.
+pub fn source_nodes(conf: &Conf) -> Vec<(String, Text)> {
+    let nodes = conf.nodes.iter().map(|node| (node.name.to_string(), node.name.as_str().into()));
+    [(String::new(), "automatic".into())].into_iter().chain(nodes).collect()
+}
+
 /// A form, and what it is about.
 #[derive(Debug)]
 pub struct FormSubject {
@@ -136,7 +141,8 @@ impl FormSubject {
 
     /// The main and the advanced fields. `sent` reads a field of a submitted form.
     pub fn fields(&self, conf: &Conf, sent: impl Fn(&str) -> Option<String>) -> [Vec<Field>; 2] {
-        let is_shown = |name: &&&str| **name != "project" || self.projects(conf).len() > 1;
+        // The list of versions chooses the version.
+        let is_shown = |name: &&&str| **name != "version" && (**name != "project" || self.projects(conf).len() > 1);
         self.form
             .entries()
             .map(|names| names.iter().filter(is_shown).map(|name| self.field(name, conf, sent(name))).collect())
@@ -148,11 +154,8 @@ impl FormSubject {
 
     fn field(&self, name: &str, conf: &Conf, sent: Option<String>) -> Field {
         let is_folder = self.form == Form::AddFolder;
-        let declared = conf.service(&self.service).and_then(|service| match name {
-            "paths" => write_paths(&service.files.paths).or(Some(procedures::service_files::PROPOSED.to_owned())),
-            "except" => write_paths(&service.files.except),
-            _ => None,
-        });
+        let declared =
+            conf.service(&self.service).filter(|_| name == "except").and_then(|it| write_paths(&it.files.except));
         let value = sent
             .or(declared)
             .unwrap_or_else(|| if is_folder && name == "name" { self.service.bare().into() } else { String::new() });
@@ -190,8 +193,7 @@ impl FormSubject {
             "size" => {
                 Field { required: is_folder, ..text("Size of the replicated folder", "It can grow later.", "20G") }
             }
-            "paths" => needed("Files and folders", FILES_HELP, ""),
-            "version" => text("Version", "Only needed to restore an earlier version.", ""),
+            "paths" => text("Additional files to synchronize", FILES_HELP, ""),
             "except" => text("Exceptions", "Paths or names that stay on each node.", "*.local"),
             "also" => {
                 text("Files that contain a node name", "Files to synchronize even though they contain a node name.", "")
@@ -199,9 +201,7 @@ impl FormSubject {
             "source" | "from" => {
                 let (label, help) =
                     if name == "from" { ("Use the files of", FILES_FROM_HELP) } else { ("Use the data of", "") };
-                let nodes = conf.nodes.iter().map(|node| (node.name.to_string(), node.name.as_str().into()));
-                let choices = [(String::new(), "automatic".into())].into_iter().chain(nodes).collect();
-                Field { widget: Widget::Options, choices, ..text(label, help, "") }
+                Field { widget: Widget::Options, choices: source_nodes(conf), ..text(label, help, "") }
             }
             "port" => text("Port", "The client check connects to it. Default: a published port.", ""),
             "local" => text("Data that stays on each node", "Paths and external volumes outside of the directory.", ""),
@@ -229,6 +229,9 @@ pub struct ReviewedPage {
     pub more: Vec<Field>,
     /// Each node, and whether it is chosen.
     pub nodes: Vec<(bool, NodeName)>,
+    /// Of synchronized files: each path and whether it is chosen, and the version to restore.
+    pub paths: Vec<(String, bool)>,
+    pub version: String,
     pub review: Option<ReviewPart>,
     pub errors: FormErrors,
 }

@@ -1,10 +1,13 @@
 //! The form of a service template with the review of the nodes, and the page with a generated password.
 
+use std::collections::BTreeMap;
+
 use askama::Template;
-use backend::app::services::templates::{Review, RunningServers, ServiceLogin, ServiceTemplate};
+use backend::app::services::templates::{Review, RunningServers, ServiceLogin, ServiceTemplate, TemplateOffers};
 use backend::language::filters;
 use management::health::checks::Severity;
 use management::setup::storage::size_text;
+use management::wire::servers::Profile;
 use model::agents::mapping;
 use model::conf::edit::Attributes;
 use model::sentence::Text;
@@ -53,16 +56,16 @@ const CLOUDS: &[(&str, &str)] = &[
 
 const FAILOVERS: &[(&str, &str)] = &[("", "after the failed node is fenced"), ("0", "without fencing")];
 
-/// The entries that a template shows at once, and those under *Advanced*.
+/// The entries that a template shows at once, and those under *Advanced*. The data and the files have parts of their own.
 fn entries(template: ServiceTemplate) -> [&'static [&'static str]; 2] {
     use ServiceTemplate::{Apache, Mariadb, Nfs, Nginx, Postgresql, Redis, Samba, Script, Systemd, Vm};
     match template {
-        Apache | Nginx => [&["address", "page", "units", "device", "size"], &["mountpoint", "space"]],
-        Mariadb | Samba => [&["address", "device", "size"], &["mountpoint", "space", "units"]],
-        Postgresql | Redis => [&["address", "device", "size"], &["mountpoint", "space", "unit", "units"]],
-        Nfs => [&["address", "device", "size", "target"], &["mountpoint", "space", "options"]],
-        Systemd => [&["unit", "address", "port", "page", "units", "device", "size", "mountpoint"], &["space"]],
-        Script => [&["file", "address", "port", "page", "units", "device", "size", "mountpoint"], &["space"]],
+        Apache | Nginx => [&["address"], &["page", "units", "files", "mountpoint", "space"]],
+        Mariadb | Samba => [&["address"], &["units", "files", "mountpoint", "space"]],
+        Postgresql | Redis => [&["address"], &["unit", "units", "files", "mountpoint", "space"]],
+        Nfs => [&["address", "target"], &["mountpoint", "space", "options"]],
+        Systemd => [&["address", "unit"], &["port", "page", "units", "files", "mountpoint", "space"]],
+        Script => [&["address", "file"], &["port", "page", "units", "files", "mountpoint", "space"]],
         Vm => [&["xmlfile"], &[]],
     }
 }
@@ -84,8 +87,8 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
                 "size" => ("Size of the replicated folder", Widget::Text),
                 "space" => ("Space for the replicas", Widget::Text),
                 "units" => ("Additional units", Widget::Text),
-                "files" => ("Synchronized files", Widget::Text),
-                "files_from" => ("Use the files of", Widget::Text),
+                "files" => ("Additional files to synchronize", Widget::Text),
+                "files_from" => ("Use the files of", Widget::Options),
                 "page" => ("Page to check", Widget::Text),
                 "route_table" => ("Route table", Widget::Text),
                 "probe_port" => ("Probe port", Widget::Number),
@@ -99,7 +102,7 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
             field.label = "Shared disk".into();
             ("A blank disk, or one with a file system, that all nodes reach.", "/dev/disk/by-id/wwn-0x6001405a1")
         }
-        "size" => ("Instead of a shared disk: the data is replicated between two nodes.", "20G"),
+        "size" => ("It can grow later.", "20G"),
         "space" => (super::reviewed::SPACE_HELP, ""),
         "files" => (super::reviewed::FILES_HELP, ""),
         "files_from" => (super::reviewed::FILES_FROM_HELP, ""),
@@ -129,8 +132,13 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
     Field { name: name.into(), hides_name: true, value, help: help.into(), placeholder: example.into(), ..field }
 }
 
-/// The main and the advanced fields of a template. `value` reads a field of the submitted form. A cluster that
-/// `lacks_fencing` shows `require_fencing` at once.
+/// The field for a key of `ENTRIES`. `value` reads a field of the submitted form.
+pub fn template_field(template: ServiceTemplate, key: &str, value: impl Fn(&str) -> String) -> Option<Field> {
+    let row = ENTRIES.iter().find(|(own, ..)| *own == key)?;
+    Some(entry(template, *row, value(&format!("a-{}", row.1))))
+}
+
+/// The main and the advanced fields of a template. A cluster that `lacks_fencing` shows `require_fencing` at once.
 pub fn template_fields(
     template: ServiceTemplate,
     lacks_fencing: bool,
@@ -139,14 +147,45 @@ pub fn template_fields(
     let [main, more] = entries(template);
     let cloud = if main.contains(&"address") { &CLOUD_ENTRIES[..] } else { &[] };
     let has_program = !matches!(template, ServiceTemplate::Nfs | ServiceTemplate::Vm);
-    let files = if has_program { &["files", "files_from"][..] } else { &[] };
     // The other two templates always have shared data.
     let fencing = if has_program { &["require_fencing", "gateway"][..] } else { &[] };
     let (offered, advanced) = fencing.split_at(usize::from(lacks_fencing && has_program));
-    [[main, offered, files].concat(), [more, advanced, cloud].concat()].map(|keys| {
-        let rows = keys.iter().filter_map(|key| ENTRIES.iter().find(|(own, ..)| own == key));
-        rows.map(|row| entry(template, *row, value(&format!("a-{}", row.1)))).collect()
-    })
+    [[main, offered].concat(), [more, advanced, cloud].concat()]
+        .map(|keys| keys.iter().filter_map(|key| template_field(template, key, &value)).collect())
+}
+
+/// The answers to "Where is the data?".
+#[derive(Debug)]
+pub struct DataChoice {
+    /// `local`, `folder`, `disk`, or the path of one of `disks`.
+    pub chosen: String,
+    /// The free disks that all nodes reach: path, and size with the model.
+    pub disks: Vec<(String, Text)>,
+    pub size: Vec<Field>,
+    pub device: Vec<Field>,
+}
+
+impl DataChoice {
+    fn is(&self, answer: &str) -> bool {
+        self.chosen == answer
+    }
+}
+
+/// The offer to synchronize the settings of the server.
+#[derive(Debug)]
+pub struct FilesChoice {
+    pub is_chosen: bool,
+    /// Empty until the unit is known.
+    pub paths: Vec<String>,
+    pub from: Vec<Field>,
+}
+
+/// A running unit that can join the service.
+#[derive(Debug)]
+pub struct UnitChoice {
+    pub unit: String,
+    pub description: String,
+    pub is_chosen: bool,
 }
 
 /// The result of the checks, above the form.
@@ -161,6 +200,8 @@ pub struct ReviewPanel {
     pub found: Vec<(&'static str, String)>,
     /// The nodes whose data can be copied: name, size, and whether it is selected.
     pub sources: Vec<(String, String, bool)>,
+    /// The nodes have different settings, and the user must choose.
+    pub lacks_files_source: bool,
     pub digest: String,
 }
 
@@ -192,6 +233,7 @@ impl ReviewPanel {
             sources: sources
                 .map(|(node, bytes)| (node.to_string(), size(*bytes), review.source.as_ref() == Some(node)))
                 .collect(),
+            lacks_files_source: review.lacks_files_source,
             digest: review.digest(),
         }
     }
@@ -208,12 +250,12 @@ pub struct ServiceTemplatePage {
     pub domain: String,
     pub domains: Vec<String>,
     pub main: Vec<Field>,
-    /// The answer to "Where is the data?"; empty for a virtual machine.
-    pub data: Vec<Field>,
+    /// `None` for a virtual machine.
+    pub data: Option<DataChoice>,
+    pub files: Option<FilesChoice>,
+    pub units: Vec<UnitChoice>,
     pub more: Vec<Field>,
     pub base: String,
-    /// The button that led to the review.
-    pub save: String,
     pub errors: FormErrors,
     pub review: Option<ReviewPanel>,
     /// The servers to choose from, or the chosen one.
@@ -221,20 +263,27 @@ pub struct ServiceTemplatePage {
 }
 
 impl ServiceTemplatePage {
-    /// Offers the running servers, and fills in the form for the chosen one.
-    pub fn propose(&mut self, mut running: RunningServers, chosen: Option<&str>) {
-        let all = running.servers.iter().map(|(server, _)| server);
-        let (own, others): (Vec<_>, Vec<_>) = all.partition(|server| Some(server.unit.as_str()) == chosen);
+    /// Offers what the running servers have. `ticked`: the units of a submitted form.
+    pub fn offer(&mut self, offers: &TemplateOffers, ticked: Option<&[String]>) {
+        let is_own =
+            |server: &&Profile| offers.unit.iter().any(|unit| *unit == server.unit || server.parts.contains(unit));
+        let (own, others): (Vec<_>, Vec<_>) = offers.running.servers.iter().map(|(server, _)| server).partition(is_own);
+        let outsiders = own.first().map_or(&[][..], |server| &server.outsiders);
+        let ticked = ticked.unwrap_or(outsiders);
+        // Until the unit is chosen, the page lists the same servers for that choice.
+        let lists_units = self.template != ServiceTemplate::Systemd || offers.unit.is_some();
+        let mut units = BTreeMap::from_iter(outsiders.iter().chain(ticked).map(|unit| (unit, "")));
+        units.extend(others.iter().filter(|_| lists_units).map(|it| (&it.unit, it.description.as_str())));
+        self.units = Vec::from_iter(units.into_iter().map(|(unit, description)| UnitChoice {
+            unit: unit.clone(),
+            description: description.to_owned(),
+            is_chosen: ticked.contains(unit),
+        }));
         let ports = own.iter().flat_map(|server| &server.ports).filter(|port| !port.is_udp);
-        let folders = own.iter().flat_map(|server| &server.folders);
+        let folders = own.iter().flat_map(|server| &server.folders).filter(|_| self.template.server().is_none());
         let choice = |value: String| (value.clone(), Text::from(value));
-        for field in self.main.iter_mut().chain(&mut self.data) {
+        for field in &mut self.more {
             match field.name.as_str() {
-                "program-unit" => field.value = chosen.unwrap_or_default().to_owned(),
-                "program-units" => {
-                    field.value = own.first().map(|server| server.outsiders.join(", ")).unwrap_or_default();
-                    field.choices = others.iter().map(|server| choice(server.unit.clone())).collect();
-                }
                 "program-port" => field.choices = ports.clone().map(|port| choice(port.number.to_string())).collect(),
                 "fs-mountpoint" => {
                     field.choices = folders.clone().map(|folder| choice(folder.mountpoint.clone())).collect();
@@ -243,11 +292,23 @@ impl ServiceTemplatePage {
                 _ => {}
             }
         }
+    }
+
+    /// Lists the running servers, or fills in the form for the chosen one.
+    pub fn list_servers(&mut self, mut running: RunningServers, chosen: Option<&str>) {
         if let Some(chosen) = chosen {
+            for field in self.main.iter_mut().filter(|field| field.name == "program-unit") {
+                chosen.clone_into(&mut field.value);
+            }
             self.name = chosen.split(['.', '@']).next().unwrap_or_default().to_owned();
             running.servers.retain(|(server, _)| server.unit == chosen);
         }
         self.running = running;
+    }
+
+    /// The choice of the node then stands beside the finding that asks for it.
+    fn asks_for_files_source(&self) -> bool {
+        self.review.as_ref().is_some_and(|review| review.lacks_files_source)
     }
 }
 

@@ -1,7 +1,6 @@
 //! The further client checks of a new service: one for a page that needs its back end, and one for each other port on
 //! which its server answers. They report, and judge planned work. They cause no recovery.
 
-use management::formats::commands;
 use management::formats::page::Page;
 use management::wire::servers::{InspectServer, Port, PortAnswer, Profile};
 use model::agents::servers::unit_of;
@@ -135,12 +134,8 @@ pub(super) async fn add_for_ports(
         let ports = Profile { ports: left, ..Profile::default() }.ports_text();
         said.push(sentence!("these ports have no client check: {ports}", ports));
     }
-    if let Some(web) = answers.iter().find(|answer| answer.kind.has("path") && wanted.page.is_none()) {
-        let kind = format!("type={}", web.kind.name());
-        let port = format!("port={}", web.port);
-        let start = ["ccs", "-h", owner.as_str(), "--addsubservice", name.bare(), ELEMENT, &kind, &port];
-        let command = commands::line(start.into_iter().chain(["on_failure=report", "path=/PAGE"]));
-        said.push(sentence!("to check a page that needs its back end, run: {command}", command));
+    if wanted.page.is_none() && answers.iter().any(|answer| answer.kind.has("path")) {
+        said.push(sentence!("to monitor a page that needs the back end, add a client check with its path"));
     }
     Ok(said.into_iter().map(Text::from).collect())
 }

@@ -175,8 +175,11 @@ fn differences(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Re
 fn network(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
     let Some(address) = wanted.listen() else {
         let text = sentence!("The service has no IP address, so clients cannot follow it to another node");
-        let remedy = sentence!(
-            "Enter an address. Without one, the service gets no client check. With ccs, add address=ADDRESS/PREFIX."
+        let remedy = wanted.remedy(
+            sentence!("Enter an IP address. Without one, the service gets no client check."),
+            sentence!(
+                "Enter an address. Without one, the service gets no client check. With ccs, add address=ADDRESS/PREFIX."
+            ),
         );
         return wanted.template.server().map(|_| warning(text, remedy)).into_iter().collect();
     };
@@ -223,7 +226,10 @@ fn logins(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Respond
     if wanted.template == ServiceTemplate::Nfs && wanted.target.is_none() && !found.target.is_empty() {
         return vec![warning(
             sentence!("NFS has no passwords: every machine in {network} can read and write", network = found.target),
-            sentence!("To admit fewer machines, enter them as clients. With ccs, add target=NETWORK."),
+            wanted.remedy(
+                sentence!("To admit fewer machines, enter them as clients."),
+                sentence!("To admit fewer machines, enter them as clients. With ccs, add target=NETWORK."),
+            ),
         )];
     }
     let open = grouped(hosts, |facts| match &facts.settings.as_ref()?.login {
@@ -259,6 +265,12 @@ fn local_folder(wanted: &ServiceFromTemplate, directory: &str, holds_other: bool
         directory
     );
     match wanted.device {
+        Some(_) if holds_other && wanted.is_from_console => warning(
+            text,
+            sentence!(
+                "If clients need it, enter it as the mount point under Advanced, or add a replicated folder later on the service's page."
+            ),
+        ),
         Some(_) if holds_other => warning(
             text,
             sentence!(
@@ -269,6 +281,12 @@ fn local_folder(wanted: &ServiceFromTemplate, directory: &str, holds_other: bool
         None if wanted.skips_fencing() => {
             warning(text, sentence!("Keep the same files on all nodes. Data that clients write needs fencing."))
         }
+        None if wanted.is_from_console => warning(
+            text,
+            sentence!(
+                "That is fine if all nodes have the same read-only data. Otherwise choose a replicated folder or a shared disk below, or add a replicated folder later on the service's page."
+            ),
+        ),
         None => warning(
             text,
             sentence!(

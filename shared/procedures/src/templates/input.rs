@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use management::formats::addresses;
 use management::wire::servers::{Account, Server};
 use model::agents::footprint::parse_address;
 use model::agents::servers::GUARD_STARTS;
@@ -11,6 +12,7 @@ use model::conf::secrets::sealed;
 use model::conf::services::client_checks::{self, CheckKind};
 use model::conf::services::without_fencing::REQUIRE_FENCING;
 use model::ids::{NodeName, ServiceName};
+use model::sentence::Sentence;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -155,6 +157,9 @@ pub struct ServiceFromTemplate {
     /// Make the corrections that the review lists, and continue despite its warnings.
     #[serde(default)]
     pub accept: bool,
+    /// The remedies refer to the fields and buttons of the console, and not to the options of `ccs`.
+    #[serde(skip)]
+    pub is_from_console: bool,
 }
 
 /// The values that depend on the nodes.
@@ -194,7 +199,7 @@ pub(super) fn resource(kind: &str, pairs: &[(&str, &str)], children: Vec<Resourc
 }
 
 impl ServiceFromTemplate {
-    /// Without blanks around the values, and without empty ones.
+    /// Without blanks around the values, without empty ones, and with pasted addresses converted.
     pub fn trimmed(mut self) -> Self {
         self.name = self.name.trim().to_owned();
         let network = [&mut self.domain, &mut self.address, &mut self.interface, &mut self.route_table];
@@ -205,7 +210,17 @@ impl ServiceFromTemplate {
         for field in network.into_iter().chain(data).chain(program).chain(further) {
             *field = field.take().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
         }
+        for (option, field) in
+            [("address", &mut self.address), ("gateway", &mut self.gateway), ("target", &mut self.target)]
+        {
+            *field = field.take().map(|value| addresses::convert(option, &value));
+        }
         self
+    }
+
+    /// The remedy for whoever has entered the service.
+    pub(super) fn remedy(&self, in_console: Sentence, with_ccs: Sentence) -> Sentence {
+        if self.is_from_console { in_console } else { with_ccs }
     }
 
     /// The disk, unless the template creates it as a replicated folder.

@@ -271,7 +271,10 @@ fn proposed_source<'a>(
     let serving = sources.iter().rev().max_by_key(|(node, bytes)| (runs(node), *bytes)).map(|(node, _)| node);
     let Some((node, other)) = serving.zip(largest).filter(|_| serving != largest) else { return (largest, None) };
     let text = sentence!("The server runs on {node}, but {other} has more data", node, other);
-    let remedy = sentence!("Choose the node whose data is copied. With ccs, add source=NODE.");
+    let remedy = wanted.remedy(
+        sentence!("Choose the node whose data is copied."),
+        sentence!("Choose the node whose data is copied. With ccs, add source=NODE."),
+    );
     match wanted.template.server() {
         // Scripts rely on this choice of earlier releases.
         Some(_) => (largest, Some(warning(text, remedy))),

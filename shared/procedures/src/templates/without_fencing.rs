@@ -103,11 +103,16 @@ fn offer(wanted: &ServiceFromTemplate, conf: &Conf, service: &ServiceSpec) -> Op
     let suits = matches!(wanted.template, Apache | Nginx | Script | Systemd)
         && conf.why_fencing_is_required(conf.service(&service.name)?).is_none();
     (is_open && suits).then(|| {
-        sentence!(
+        let in_console = sentence!(
+            "The cluster has no fencing, so {name} stays down when its node fails. It has no shared data, so you can set Fail over to “without fencing” below.",
+            name = wanted.name
+        );
+        let with_ccs = sentence!(
             "The cluster has no fencing, so {name} stays down when its node fails. It has no shared data and can fail over without fencing. To allow that later, run: {command}",
             name = wanted.name,
             command = commands::line(["ccs", "--setservice", wanted.name.as_str(), "require_fencing=0"])
-        )
+        );
+        wanted.remedy(in_console, with_ccs)
     })
 }
 

@@ -195,7 +195,9 @@ async fn create(stage: &Stage, server: &Server) -> Result<String> {
     }
     window.fill("#name", "shop").await?;
     window.fill("#a-ip-address", ADDRESS).await?;
+    window.click("#data-disk").await?;
     window.fill("#a-fs-device", DISK).await?;
+    window.click(".advanced > summary").await?;
     for &(field, value) in server.entries {
         window.fill(field, value).await?;
     }

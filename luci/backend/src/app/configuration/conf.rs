@@ -427,7 +427,7 @@ pub(in crate::app) fn refused(error: EditError) -> AppError {
 }
 
 /// The text with a version number higher than `than`; unchanged if its number is already higher.
-pub(super) fn raise_version(text: &str, than: ConfVersion) -> Result<String, AppError> {
+pub(in crate::app) fn raise_version(text: &str, than: ConfVersion) -> Result<String, AppError> {
     let loaded = conf::load(text);
     if !loaded.document.is_well_formed() {
         return Err(AppError::Findings(loaded.findings));

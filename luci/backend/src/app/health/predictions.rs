@@ -3,17 +3,19 @@
 
 use std::time::Duration;
 
+use management::wire::api::CheckConf;
 use model::conf::changes::delta::Delta;
 use model::conf::edit::{self, Edit};
-use model::conf::{self, Document};
+use model::conf::{self, Document, Finding};
 use model::ids::{NodeName, ServiceName};
 use model::placement::why::{Assumption, Explanation, Prediction};
 use model::sentence;
 
-use crate::app::configuration::conf::refused;
+use crate::app::configuration::conf::{raise_version, refused};
 use crate::app::{App, AppError, Principal};
 use crate::clock;
 use crate::repo::clusters::Cluster;
+use crate::repo::configuration::versions::StoredConf;
 use crate::ricci_client::{Ricci, RicciError};
 use crate::watcher::StreamState;
 
@@ -120,12 +122,37 @@ impl App {
         self.predict(cluster, &Assumption::Conf { text: document.print() }).await
     }
 
+    /// Predicts the result of restoring the version `old` in place of `now`.
+    pub async fn predict_version(
+        &self,
+        cluster: &Cluster,
+        now: &StoredConf,
+        old: &StoredConf,
+    ) -> Result<Prediction, AppError> {
+        let text = raise_version(&old.text, now.version)?;
+        Ok(self.predict(cluster, &Assumption::Conf { text }).await?.what)
+    }
+
     /// The resources that would stop and start if the user's draft were applied; `None` if the draft or the latest
     /// version cannot be parsed, or if they conflict.
     pub async fn draft_delta(&self, who: &Principal, cluster: &Cluster) -> Result<Option<Delta>, AppError> {
         let next = self.next_conf(who, cluster).await?.and_then(|text| conf::load_view(&text));
         let now = self.current_conf(cluster).await?.loaded.conf;
         Ok(now.zip(next).map(|(now, next)| Delta::between(&now, &next)))
+    }
+
+    /// What a member's agents and its network object to in a new configuration, such as an address that is in use.
+    /// Empty without an answer: the member checks again when it gets the version.
+    pub async fn objections(&self, cluster: &Cluster, text: String) -> Vec<Finding> {
+        let check = &CheckConf { text, agents: true };
+        let told = self.ask_members(cluster, |ricci| async move { ricci.call(calls::TRY_CONF, check).await }).await;
+        told.map(|told| told.what.findings).unwrap_or_default()
+    }
+
+    /// The objections to the user's draft.
+    pub async fn draft_objections(&self, who: &Principal, cluster: &Cluster) -> Result<Vec<Finding>, AppError> {
+        let Some(text) = self.next_conf(who, cluster).await? else { return Ok(Vec::new()) };
+        Ok(self.objections(cluster, text).await)
     }
 
     /// Queries one member after another until one answers.
@@ -138,7 +165,7 @@ impl App {
     }
 
     /// Like `ask_members`, with another deadline.
-    pub(super) async fn ask_within<T, W: Future<Output = Result<T, RicciError>>>(
+    pub(in crate::app) async fn ask_within<T, W: Future<Output = Result<T, RicciError>>>(
         &self,
         cluster: &Cluster,
         deadline: Duration,

@@ -134,11 +134,28 @@ impl App {
         who: &Principal,
         cluster: &Cluster,
     ) -> Result<Option<WeakPointChanges>, AppError> {
-        let conf @ Some(_) = self.next_conf(who, cluster).await? else { return Ok(None) };
+        let Some(text) = self.next_conf(who, cluster).await? else { return Ok(None) };
+        let Some(conf) = model::conf::load_view(&text) else { return Ok(None) };
         let now = SurvivalQuery::default();
-        let next = SurvivalQuery { pairs: false, conf };
-        let both = async { tokio::try_join!(self.survival(cluster, &now), self.survival(cluster, &next)) };
-        let Ok(Ok((now, next))) = tokio::time::timeout(DRAFT_WAIT, Box::pin(both)).await else { return Ok(None) };
-        Ok(Some(WeakPointChanges { created: next.what.beyond(&now.what), removed: now.what.beyond(&next.what) }))
+        let next = SurvivalQuery { pairs: false, conf: Some(text.clone()) };
+        let applied = Assumption::Conf { text };
+        let all = async {
+            tokio::try_join!(
+                self.survival(cluster, &now),
+                self.survival(cluster, &next),
+                self.predict(cluster, &applied)
+            )
+        };
+        let Ok(Ok((now, next, applied))) = tokio::time::timeout(DRAFT_WAIT, Box::pin(all)).await else {
+            return Ok(None);
+        };
+        // No failure stops a service that the draft deletes or stops, but that is no improvement.
+        let ended = Vec::from_iter(applied.what.changes.iter().filter(|change| change.to.0 != ServiceState::Started));
+        let mut removed = now.what.beyond(&next.what);
+        for point in &mut removed {
+            point.services.retain(|name| conf.service(name).is_some() && ended.iter().all(|it| it.service != *name));
+        }
+        removed.retain(|point| !point.services.is_empty());
+        Ok(Some(WeakPointChanges { created: next.what.beyond(&now.what), removed }))
     }
 }

@@ -1,14 +1,34 @@
-//! Queries the nodes for the versions of the files that follow a service.
+//! Queries the nodes for the files that can follow a service, and for their versions.
 
 use std::time::Duration;
 
+use management::wire::service_files::Programs;
+use model::conf::services::service_files::objection;
 use model::ids::ServiceName;
 use procedures::service_files::{FileVersions, versions};
 
 use crate::app::{App, AppError};
 use crate::repo::clusters::Cluster;
+use crate::ricci_client::Ricci;
+
+/// A user waits for the form.
+const PROPOSAL_WAIT: Duration = Duration::from_secs(3);
 
 impl App {
+    /// The paths with the settings of these programs on a member; none without an answer.
+    pub async fn proposed_files(
+        &self,
+        cluster: &Cluster,
+        service: &ServiceName,
+        programs: &Programs,
+    ) -> Result<Vec<String>, AppError> {
+        let conf = self.known_conf(cluster.id).await?;
+        let Some(conf) = conf.filter(|_| !programs.is_empty()) else { return Ok(Vec::new()) };
+        let ask = |ricci: Ricci| async move { ricci.call(calls::PROPOSE_FILES, programs).await };
+        let paths = self.ask_within(cluster, PROPOSAL_WAIT, ask).await.into_iter().flat_map(|told| told.what.paths);
+        Ok(paths.filter(|path| objection(&conf, service, path).is_none()).collect())
+    }
+
     /// No node is queried for a service that declares no files.
     pub async fn file_versions(
         &self,

@@ -5,6 +5,7 @@
 mod catch_up;
 mod keep_both;
 mod merge;
+mod restore;
 
 use std::collections::BTreeSet;
 
@@ -201,6 +202,41 @@ fn repeat_steps(
     Ok((repeated, text))
 }
 
+/// The changes of a draft on top of another text than its base.
+struct Combination {
+    conflicts: Vec<Conflict>,
+    /// `None` unless it has all changes of both sides.
+    text: Option<String>,
+}
+
+/// `after`: the text of the draft.
+fn combine((base, steps): (&str, &[Step]), after: &str, other: &StoredConf) -> Combination {
+    let mine = changes(base, after);
+    let theirs = changes(base, &other.text);
+    let about = |changes: &[(String, Text)], subject: &str| -> Vec<Text> {
+        changes.iter().filter(|(of, _)| of == subject).map(|(_, words)| words.clone()).collect()
+    };
+    let both: BTreeSet<&String> = mine
+        .iter()
+        .map(|(subject, _)| subject)
+        .filter(|subject| theirs.iter().any(|(other, _)| other == *subject))
+        .collect();
+    // Both changes can be kept if the merged configuration shows all of them.
+    let choices = Choices { both: both.iter().map(|&subject| subject.clone()).collect(), ..Choices::default() };
+    let updated = repeat_steps(base, steps, other, &choices).ok().map(|(_, text)| text);
+    let merged = updated.as_ref().map(|text| changes(base, text)).unwrap_or_default();
+    let conflicts: Vec<Conflict> = both
+        .into_iter()
+        .map(|subject| {
+            let mine = about(&mine, subject);
+            let theirs = about(&theirs, subject);
+            let both = mine.iter().chain(&theirs).all(|words| merged.iter().any(|(_, other)| other == words));
+            Conflict { subject: subject.clone(), mine, theirs, both }
+        })
+        .collect();
+    Combination { text: updated.filter(|_| conflicts.iter().all(|conflict| conflict.both)), conflicts }
+}
+
 /// Whether a service without fencing could do something twice after the change. The review of a draft says what.
 pub fn adds_double_runs(before: &str, after: &str) -> bool {
     after.contains(REQUIRE_FENCING)
@@ -378,7 +414,7 @@ impl App {
         step
     }
 
-    /// Saves the whole file, as edited text or as an older version: in the user's draft if there is one, or if running
+    /// Saves the whole file, as edited text: in the user's draft if there is one, or if running
     /// services would stop or move; the review of the draft predicts the effect. Otherwise as a new version.
     pub async fn change_text(
         &self,
@@ -534,35 +570,13 @@ impl App {
         after: &str,
         newest: &StoredConf,
     ) -> Result<ConcurrentChanges, AppError> {
-        let mine = changes(&base.text, after);
-        let theirs = changes(&base.text, &newest.text);
-        let about = |changes: &[(String, Text)], subject: &str| -> Vec<Text> {
-            changes.iter().filter(|(of, _)| of == subject).map(|(_, words)| words.clone()).collect()
-        };
-        let both: BTreeSet<&String> = mine
-            .iter()
-            .map(|(subject, _)| subject)
-            .filter(|subject| theirs.iter().any(|(other, _)| other == *subject))
-            .collect();
-        // Both changes can be kept if the merged configuration shows all of them.
-        let choices = Choices { both: both.iter().map(|&subject| subject.clone()).collect(), ..Choices::default() };
-        let updated = repeat_steps(&base.text, steps, newest, &choices).ok().map(|(_, text)| text);
-        let merged = updated.as_ref().map(|text| changes(&base.text, text)).unwrap_or_default();
-        let conflicts: Vec<Conflict> = both
-            .into_iter()
-            .map(|subject| {
-                let mine = about(&mine, subject);
-                let theirs = about(&theirs, subject);
-                let both = mine.iter().chain(&theirs).all(|words| merged.iter().any(|(_, other)| other == words));
-                Conflict { subject: subject.clone(), mine, theirs, both }
-            })
-            .collect();
+        let Combination { conflicts, text } = combine((&base.text, steps), after, newest);
         let between = self.repo.confs(cluster.id).await?.into_iter().filter(|conf| conf.version > base.version);
         Ok(ConcurrentChanges {
             newest: newest.version,
             versions: between.map(|conf| (conf.version, conf.author, conf.message)).collect(),
-            words: theirs.iter().map(|(_, words)| words.clone()).collect(),
-            updated: updated.filter(|_| conflicts.iter().all(|conflict| conflict.both)),
+            words: changes(&base.text, &newest.text).into_iter().map(|(_, words)| words).collect(),
+            updated: text,
             conflicts,
         })
     }

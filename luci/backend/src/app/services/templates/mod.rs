@@ -1,11 +1,13 @@
 //! Service templates: starts the task that prepares the nodes and creates the service, and reads the password that it
 //! has generated. Also starts rehearsals.
 
+mod offers;
 mod programs;
 
 use management::wire::api::Secret;
 use management::wire::servers::{Account, Server};
-use model::conf::edit::Edit;
+use model::conf::Document;
+use model::conf::edit::{Edit, apply_all};
 use model::ids::{NodeName, ServiceName};
 use model::sentence;
 use model::sentence::Text;
@@ -15,13 +17,15 @@ use procedures::templates::{review, running_servers, with_service};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::app::configuration::conf::ChangeOutcome;
+use crate::app::configuration::conf::{ChangeOutcome, refused};
 use crate::app::configuration::drafts::EditBase;
 use crate::app::tasks::inputs::outline;
 use crate::app::tasks::lifecycle::Start;
-use crate::app::{App, AppError, Principal};
+use crate::app::{App, AppError, Principal, errors_of};
 use crate::repo::clusters::Cluster;
+use crate::repo::configuration::versions::StoredConf;
 
+pub use offers::TemplateOffers;
 pub use procedures::templates::{Cloud, Finding, Review, RunningServers, ServiceFromTemplate, ServiceTemplate};
 pub use programs::ProgramPresence;
 
@@ -44,6 +48,8 @@ pub struct TemplateSubmission<'a> {
     pub base: EditBase,
     /// The digest of the review that the administrator has accepted.
     pub accepted: &'a str,
+    /// Show the review even if it has nothing to accept.
+    pub wants_preview: bool,
 }
 
 /// The login that a template has created.
@@ -99,7 +105,11 @@ impl App {
         let review =
             Box::pin(review(&self.reach(cluster), &wanted, &working.as_ref().unwrap_or(&current).text)).await?;
         let is_accepted = wanted.accept || form.is_some_and(|form| form.accepted == review.digest());
-        if review.has_errors() || !(review.is_clean() || is_accepted) {
+        if form.is_some() && !review.has_errors() {
+            self.refuse_used_addresses(cluster, &review, working.as_ref().unwrap_or(&current)).await?;
+        }
+        let needs_no_preview = review.is_clean() && !form.is_some_and(|form| form.wants_preview);
+        if review.has_errors() || !(needs_no_preview || is_accepted) {
             return Ok(TemplateOutcome::Review(Box::new(review)));
         }
         let service = review.creation.service.clone();
@@ -115,6 +125,21 @@ impl App {
         let detail = Text::clauses(review.corrections.iter().cloned());
         let start = Start::new(review.creation.clone(), "create-service", service.name.as_str(), detail);
         Ok(TemplateOutcome::Task(self.start(who, cluster, start).await?, Box::new(review)))
+    }
+
+    /// The task would otherwise fail only after it has stopped the server.
+    async fn refuse_used_addresses(
+        &self,
+        cluster: &Cluster,
+        review: &Review,
+        conf: &StoredConf,
+    ) -> Result<(), AppError> {
+        let mut document = Document::parse(&conf.text).0;
+        apply_all(&mut document, &review.creation.edits(&conf.text)).map_err(|(_, error)| refused(error))?;
+        let findings = Box::pin(self.objections(cluster, document.print())).await;
+        let used = errors_of(&findings).find(|it| ["address-in-use", "address-taken"].contains(&it.rule.as_str()));
+        let explain = |it: &model::conf::Finding| sentence!("{text}. {^hint}", text = it.text, hint = it.hint);
+        used.map_or(Ok(()), |finding| Err(AppError::field("address", explain(finding))))
     }
 
     /// The login that a task has created, read from a node.

@@ -57,7 +57,7 @@ impl ProgramPresence {
 
 impl App {
     /// Queries these nodes, or all. Each has its own time limit, so that a silent one does not hide the others.
-    async fn inspect_briefly(
+    pub(super) async fn inspect_briefly(
         &self,
         cluster: &Cluster,
         subject: &InspectServer,
