@@ -1,5 +1,5 @@
-//! Addresses as people paste them: with a netmask, full-width or invisible characters, or stray blanks. The forms of the
-//! console and the arguments of `ccs` are converted here before they are validated. cluster.conf is never converted.
+//! Addresses as people paste them: with a netmask, full-width or invisible characters, or stray blanks. The console's
+//! forms and the arguments of `ccs` are converted here before they are validated. cluster.conf is never converted.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -43,12 +43,13 @@ pub fn convert(option: &str, text: &str) -> String {
     let keeps_netmask = option == "target";
     let mut parts = Vec::new();
     for part in plain.split(',') {
+        let gap = if !parts.is_empty() && part.starts_with(' ') { " " } else { "" };
         let part = part.trim().trim_matches(QUOTES).trim();
         let words = if keeps_netmask { joined_words(part) } else { with_prefix_lengths(joined_words(part)) };
         match words.iter().all(|word| is_address(word.trim_end_matches(';'))) {
-            true => parts.push(words.join(" ")),
+            true => parts.push(format!("{gap}{}", words.join(" "))),
             false if part.chars().all(|letter| letter.is_ascii_alphanumeric() || ".-_:".contains(letter)) => {
-                parts.push(part.to_owned());
+                parts.push(format!("{gap}{part}"));
             }
             false => return text.to_owned(),
         }
@@ -173,7 +174,7 @@ mod tests {
             ("10.77.0.112 / 255.255.254.0", "10.77.0.112/23"),
             ("10.77.0.112 255.255.0.0", "10.77.0.112/16"),
             ("10.77.0.112  netmask 255.255.255.128", "10.77.0.112/25"),
-            ("10.0.0.0/255.0.0.0， fd00::/8", "10.0.0.0/8,fd00::/8"),
+            ("10.0.0.0/255.0.0.0， fd00::/8", "10.0.0.0/8, fd00::/8"),
             ("10.0.0.1 ： 80\r\n10.0.0.2", "10.0.0.1:80 10.0.0.2"),
             ("fd00:: ::1", "fd00:: ::1"),
             ("ｂｍｃ‐1。example。com", "bmc-1.example.com"),
@@ -185,9 +186,15 @@ mod tests {
 
     #[test]
     fn nothing_is_guessed() {
-        for text in
-            ["10.0.0.1 24", "10.0.0.1/255.0.255.0", "10.0.0.1 192.0.0.0", "/srv/数据（旧）", "*.example.com", ""]
-        {
+        for text in [
+            "10.0.0.1, 10.0.0.1x",
+            "10.0.0.1 24",
+            "10.0.0.1/255.0.255.0",
+            "10.0.0.1 192.0.0.0",
+            "/srv/数据（旧）",
+            "*.example.com",
+            "",
+        ] {
             assert_eq!(convert("address", text), text);
             assert_eq!(foreign_character(text), None);
         }
