@@ -62,4 +62,4 @@ impl ClusterLink<'_> {
 }
 
 #[cfg(test)]
-mod self_signed_tests;
+mod tests;
