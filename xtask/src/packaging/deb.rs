@@ -71,6 +71,7 @@ pub(crate) const PACKAGES: [Package; 5] = [
             ("packaging/pam.d/ricci", "etc/pam.d"),
             ("packaging/logrotate/ricci", "etc/logrotate.d"),
             ("packaging/needrestart/ricci.conf", "etc/needrestart/conf.d"),
+            ("packaging/apt/51ricci-unattended-upgrades", "etc/apt/apt.conf.d"),
             ("packaging/corosync/ricci.conf", "usr/lib/systemd/system/corosync.service.d"),
             ("packaging/dlm/ricci.conf", "usr/lib/systemd/system/dlm.service.d"),
             ("packaging/dlm/fence_dlm", "usr/libexec/ricci"),

@@ -37,7 +37,7 @@ const CASES: [(&str, MaintenanceAction); 15] = [
     ("`systemctl restart apache2`, a unit of the service", MaintenanceAction::Run("systemctl restart apache2")),
     ("`systemctl restart ricci`", MaintenanceAction::Run("systemctl restart ricci")),
     ("`systemctl reload rgmanager`", MaintenanceAction::Run(RELOAD)),
-    ("package upgrade on all nodes", MaintenanceAction::Upgrade),
+    ("upgrade of our packages on all nodes", MaintenanceAction::Upgrade),
     ("`systemctl restart rgmanager`", MaintenanceAction::Run("systemctl restart rgmanager")),
     ("`systemctl restart corosync`", MaintenanceAction::Run("systemctl restart corosync")),
     (
