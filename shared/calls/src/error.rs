@@ -36,6 +36,10 @@ pub enum RicciError {
 }
 
 impl RicciError {
+    /// Values of `why`.
+    pub const TIMEOUT: &str = "timeout";
+    pub const NO_ROUTE: &str = "no route to host";
+
     pub fn silent(node: &NodeName, why: &str) -> Self {
         Self::Silent { node: node.clone(), why: why.to_owned(), cause: String::new() }
     }
@@ -53,6 +57,11 @@ impl RicciError {
             Ok(problem) => Self::Problem { node: node.clone(), problem: Box::new(problem) },
             Err(error) => Self::strange(node, status, &error),
         }
+    }
+
+    /// Whether the connection was dropped or rejected on its way, as by a firewall. A node that is off looks the same.
+    pub fn may_be_filtered(&self) -> bool {
+        matches!(self, Self::Silent { why, cause, .. } if !cause.is_empty() && [Self::TIMEOUT, Self::NO_ROUTE].contains(&why.as_str()))
     }
 
     /// The node that was called, unless the client itself has failed.

@@ -185,7 +185,7 @@ fn silent(node: &NodeName, error: &reqwest::Error) -> RicciError {
     tracing::debug!(%node, cause, "ricci does not answer");
     let why = match (error.is_timeout(), error.is_connect()) {
         (true, false) => return RicciError::silent(node, "timeout"),
-        (true, true) => "timeout".to_owned(),
+        (true, true) => RicciError::TIMEOUT.to_owned(),
         (false, true) => connect_reason(&cause),
         (false, false) => "connection lost".to_owned(),
     };
@@ -200,9 +200,9 @@ fn connect_reason(chain: &str) -> String {
     } else if lower.contains("dns") || lower.contains("lookup") || lower.contains("resolve") {
         "cannot resolve the hostname"
     } else if lower.contains("unreachable") || lower.contains("no route") {
-        "no route to host"
+        RicciError::NO_ROUTE
     } else if lower.contains("timed out") || lower.contains("timeout") || lower.contains("deadline") {
-        "timeout"
+        RicciError::TIMEOUT
     } else if lower.contains("certificate") || lower.contains("handshake") || lower.contains("tls") {
         "TLS connection failed; check that the port is ricci's"
     } else {

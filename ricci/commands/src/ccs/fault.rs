@@ -21,6 +21,8 @@ pub(super) struct CcsError {
     pub(super) code: u8,
     /// A node did not respond, so a later attempt may succeed.
     pub(super) is_silent: bool,
+    /// A firewall may have blocked the connection.
+    pub(super) may_be_filtered: bool,
     /// The user has stopped a task, so no further one may begin.
     pub(super) is_interruption: bool,
     /// ricci has refused the password.
@@ -29,7 +31,14 @@ pub(super) struct CcsError {
 
 impl CcsError {
     pub(super) fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), code: 1, is_silent: false, is_interruption: false, is_wrong_password: false }
+        Self {
+            text: text.into(),
+            code: 1,
+            is_silent: false,
+            may_be_filtered: false,
+            is_interruption: false,
+            is_wrong_password: false,
+        }
     }
 
     /// An invalid command line.

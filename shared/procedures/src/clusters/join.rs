@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use calls::claims::Claim;
+use management::health::diagnosis::firewall::{LINK_BLOCKED, advice_for_ricci};
 use management::health::titles;
 use management::wire::api::{HostOperationKind, ProblemCode, PutConf, StartCluster};
 use model::conf::secrets::sealed;
@@ -19,12 +20,15 @@ use crate::runner::failure::{Failure, Result};
 use crate::runner::preview::Preview;
 use crate::runner::procedure::{Pause, Preconditions, Procedure, Stage, called};
 use crate::runner::task::Registration;
+use crate::steps::diagnosis::diagnosed_remedy;
 use crate::steps::services::copy_secrets;
 use crate::take_over::shared_steps::Nodes;
 
 /// How long a node may take to become a member: its daemons start, and a node that must first stop something takes
 /// longer.
 const MEMBER_WAIT: Duration = Duration::from_secs(180);
+/// A node that is no member after this time gets a diagnosis, so that a closed firewall does not use up the wait.
+const DIAGNOSIS_AFTER: Duration = Duration::from_secs(30);
 
 steps! {
     Contact = "contact": "Connect",
@@ -220,7 +224,7 @@ impl Procedure for AddNode {
 
 async fn on_node(step: Step, ctx: &Context<'_>) -> Result<Text> {
     match step {
-        Step::Contact => ctx.task.register(ctx.step, Registration::Contact).await,
+        Step::Contact => contact(ctx).await,
         Step::Pair => ctx.task.register(ctx.step, Registration::Pair).await,
         Step::Adopt => ctx.task.register(ctx.step, Registration::Adopt).await,
         Step::MakeKey => ctx.call(calls::MAKE_COROSYNC_KEY, &()).await.map(|_| "cluster key installed".into()),
@@ -231,6 +235,15 @@ async fn on_node(step: Step, ctx: &Context<'_>) -> Result<Text> {
             Ok("started and enabled at boot".into())
         }
         Step::Member => await_member(ctx).await,
+    }
+}
+
+async fn contact(ctx: &Context<'_>) -> Result<Text> {
+    match ctx.task.register(ctx.step, Registration::Contact).await {
+        Err(Failure::Ricci(error)) if error.may_be_filtered() => {
+            Err(Failure::unreachable(Text::sentences([error.text(), advice_for_ricci(ctx.node()?).into()])))
+        }
+        result => result,
     }
 }
 
@@ -285,6 +298,7 @@ async fn write_conf(ctx: &Context<'_>) -> Result<Text> {
 async fn await_member(ctx: &Context<'_>) -> Result<Text> {
     let name = ctx.node()?;
     let deadline = ctx.cluster.deadline(MEMBER_WAIT);
+    let mut next_diagnosis = ctx.cluster.deadline(DIAGNOSIS_AFTER);
     while !deadline.has_passed(ctx.cluster) {
         ctx.cluster.refresh();
         if ctx.until(LOOK_EVERY, &|view| view.is_member(name)).await?.is_some() {
@@ -296,6 +310,12 @@ async fn await_member(ctx: &Context<'_>) -> Result<Text> {
         if let Some(failure) = ours.and_then(|operation| operation.failure) {
             let text = sentence!("the cluster software failed to start on {name}: {failure}", name, failure);
             return Err(Failure::unreachable(text));
+        }
+        if next_diagnosis.has_passed(ctx.cluster) {
+            if let Some(remedy) = diagnosed_remedy(ctx.cluster, name, None, LINK_BLOCKED).await {
+                return Err(Failure::unreachable(remedy));
+            }
+            next_diagnosis = ctx.cluster.deadline(DIAGNOSIS_AFTER);
         }
     }
     Err(Failure::unreachable(sentence!(

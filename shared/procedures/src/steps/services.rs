@@ -3,6 +3,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use management::health::diagnosis::firewall::CLIENT_CHECK_FAILS;
 use management::wire::api::{ProblemCode, Secret};
 use model::conf::Document;
 use model::conf::edit::ServiceSpec;
@@ -12,6 +13,7 @@ use model::sentence;
 use model::sentence::Text;
 use model::status::{ClientCheckState, Command, ServiceStatus};
 
+use super::diagnosis::diagnosed_remedy;
 use crate::runner::cluster::View;
 use crate::runner::context::{Context, LOOK_EVERY};
 use crate::runner::failure::{Failure, Result};
@@ -201,6 +203,13 @@ impl Start<'_> {
         }
         let view = self.ctx.cluster.view().await;
         let own = self.status(&view);
+        let is_blocked = |own: &&ServiceStatus| own.checks.iter().any(|it| it.state == ClientCheckState::OwnerOnly);
+        if let Some(owner) = own.filter(is_blocked).and_then(|own| own.owner.as_ref())
+            && let Some(remedy) =
+                diagnosed_remedy(self.ctx.cluster, owner, Some(self.service), CLIENT_CHECK_FAILS).await
+        {
+            return Err(Failure::refused(remedy));
+        }
         let failed = own.into_iter().flat_map(|own| &own.checks).find_map(|it| Some((&it.target, it.cause.as_ref()?)));
         Err(Failure::refused(match (failed, own.and_then(|own| own.failure.as_ref()).or(first_failure.get())) {
             (Some((target, cause)), _) => sentence!("the client check of {target} fails: {cause}", target, cause),

@@ -5,6 +5,28 @@ use lab::{BMC_PASSWORD, BMC_USER, Endpoint, Lab, LabOptions, bmc_address};
 use crate::support::SOON;
 
 #[test]
+fn setup_names_the_command_for_a_firewall_that_blocks_corosync() {
+    let lab = Lab::create(LabOptions::hosts(2)).unwrap();
+    let sh = |host, script: &str| lab.sh_ok(Endpoint::Host(host), script).unwrap();
+    let setup = || {
+        let script = "HOME=/root ccs -p westos --setup prod nodes=node1,node2";
+        lab.exec_within(5 * SOON, Endpoint::Host(1), &["sh", "-c", script]).unwrap()
+    };
+    for host in [1, 2] {
+        sh(host, "echo ricci:westos | chpasswd");
+    }
+    sh(2, "nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; }'");
+    sh(2, "nft add rule inet wall in meta l4proto udp drop");
+    let failed = setup();
+    let command = failed.stderr.split_once("run on node2: ").and_then(|(_, rest)| rest.lines().next());
+    let command = command.unwrap_or_else(|| panic!("{failed:?}"));
+    let repeated = setup();
+    assert!(repeated.stdout.contains(command), "{repeated:?}");
+    sh(2, command);
+    lab::wait_for("the cluster", SOON, || setup().stdout.contains("is running on node1,node2").then_some(())).unwrap();
+}
+
+#[test]
 fn setup_reviews_first_and_adds_only_what_is_missing() {
     let lab = Lab::create(LabOptions::hosts(3)).unwrap();
     let sh = |host, script: &str| lab.sh_ok(Endpoint::Host(host), script).unwrap();

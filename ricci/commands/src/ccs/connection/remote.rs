@@ -304,7 +304,11 @@ pub(in crate::ccs) fn describe(host: &str, error: &RicciError) -> CcsError {
         }
         other => other.to_string(),
     });
-    CcsError { is_silent: matches!(error, RicciError::Silent { .. }), ..fault }
+    CcsError {
+        is_silent: matches!(error, RicciError::Silent { .. }),
+        may_be_filtered: error.may_be_filtered(),
+        ..fault
+    }
 }
 
 /// `host`, `host:port`, `[::1]`, `[::1]:port` or a bare IPv6 address, with the port.

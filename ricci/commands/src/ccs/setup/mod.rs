@@ -7,6 +7,8 @@ mod input;
 pub(super) mod review;
 
 use management::health::ProblemKind;
+use management::health::diagnosis::Cause;
+use management::health::diagnosis::firewall::{LINK_BLOCKED, is_blocked_ricci};
 use management::health::diagnosis::network::REMOVES_ADDRESSES;
 use model::conf::{Document, Edit, apply};
 use model::ids::ConfVersion;
@@ -97,7 +99,7 @@ fn carry_out(options: &Options, wanted: &ClusterSpec, review: &Review) -> Result
 }
 
 /// The state of the cluster, and each thing that a failover still needs with its command.
-fn summary(wanted: &ClusterSpec, Review { nodes, machines, .. }: &Review) -> Result<String, CcsError> {
+fn summary(wanted: &ClusterSpec, Review { nodes, machines, remotes, .. }: &Review) -> Result<String, CcsError> {
     let conf = check_edits(&block_on(nodes.conf())?, &[])?;
     let view = block_on(async { Ok(nodes.view().await) })?;
     let ccs = format!("ccs -h {}", nodes.host.host);
@@ -115,7 +117,7 @@ fn summary(wanted: &ClusterSpec, Review { nodes, machines, .. }: &Review) -> Res
         None => choices::token_advice(&conf, &ccs).iter().for_each(warn),
     }
     // The status shows these only some time after the start of the cluster.
-    let causes = nodes.host.call(calls::DIAGNOSIS, &()).map(|diagnosis| diagnosis.causes).unwrap_or_default();
+    let causes = diagnosed_causes(remotes);
     causes.iter().filter(|cause| cause.code == REMOVES_ADDRESSES).for_each(|cause| warn(cause.line()));
     let problems = view.problems.iter().filter(|problem| problem.kind != ProblemKind::NoFenceMethod);
     let problems = problems.filter(|problem| !problem.key.contains(REMOVES_ADDRESSES));
@@ -126,6 +128,8 @@ fn summary(wanted: &ClusterSpec, Review { nodes, machines, .. }: &Review) -> Res
         (_, Some(advice)) => format!("{}. {advice}", problem.summary),
         (_, None) => problem.summary.to_string(),
     }));
+    let blocked = causes.iter().filter(|cause| cause.code == LINK_BLOCKED || is_blocked_ricci(cause));
+    missing.extend(blocked.map(Cause::line));
     if conf.services.is_empty() {
         let option = if without_fencing { " require_fencing=0" } else { "" };
         let command = format!("{ccs} --addfromtemplate web template=nginx address=ADDRESS/PREFIX{option}");
@@ -141,6 +145,19 @@ fn summary(wanted: &ClusterSpec, Review { nodes, machines, .. }: &Review) -> Res
         Some(_) if missing.is_empty() => Ok(format!("{state} Nothing is missing for a failover.\n")),
         Some(_) => Ok(format!("{state}\nStill missing for a failover:\n{missing}")),
     }
+}
+
+/// The causes as all nodes see them, each once. This command may reach a ricci that the other nodes cannot, above all
+/// that of its own machine.
+fn diagnosed_causes(remotes: &[NodeConnection]) -> Vec<Cause> {
+    let diagnoses = remotes.iter().filter_map(|remote| remote.call(calls::DIAGNOSIS, &()).ok());
+    let mut causes: Vec<Cause> = Vec::new();
+    for cause in diagnoses.flat_map(|diagnosis| diagnosis.causes) {
+        if !causes.iter().any(|known| known.is_same(&cause) && known.advice == cause.advice) {
+            causes.push(cause);
+        }
+    }
+    causes
 }
 
 /// The commands that test the fencing of these nodes. No node can test its own.

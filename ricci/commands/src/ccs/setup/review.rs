@@ -1,5 +1,6 @@
 //! What `ccs --setup` finds on the nodes, and what it would change. Changes nothing but the pairing.
 
+use management::health::diagnosis::firewall::advice_for_ricci;
 use management::setup::{fencing, witness};
 use management::wire::api::NodeReport;
 use model::conf::changes::declared;
@@ -164,6 +165,7 @@ pub(in crate::ccs) fn connect(
             Err(fault) if fault.is_wrong_password => {
                 problems.push(format!("{} To set it, run on {node}: passwd ricci", fault.text));
             }
+            Err(fault) if fault.may_be_filtered => problems.push(format!("{}. {}", fault.text, advice_for_ricci(node))),
             Err(fault) if fault.text.contains(node.as_str()) => problems.push(fault.text),
             Err(fault) => problems.push(format!("{node}: {}", fault.text)),
         }

@@ -10,6 +10,7 @@ use model::sentence::Text;
 use model::status::{CheckCode, FenceState, Hazard};
 
 use super::facts::{Interface, NodeFacts, Peer, ProgramFault, ProgramProblem, SilentDevice};
+use super::firewall::advice_for_ricci;
 use super::{Cause, Cluster, network, word};
 
 const NO_HEARTBEATS: &str = CheckCode::NoHeartbeats.row().name;
@@ -33,8 +34,8 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
     }
     causes.extend(packet_sizes(&cluster.known));
     causes.extend(not_enabled(&Vec::from_iter(cluster.known.iter().filter(|it| it.1.working().is_some()).cloned())));
-    causes.extend(removers(&cluster.known).map(|(cause, _)| cause));
     causes.extend(unchecked(cluster));
+    causes.extend(removers(&cluster.known).map(|(cause, _)| cause));
     causes.extend(clones(&cluster.known));
     // Only rgmanager can find these.
     let evidence = cluster.facts.local.working().and_then(|status| status.evidence.as_ref());
@@ -207,7 +208,11 @@ fn unchecked(cluster: &Cluster<'_>) -> Vec<Cause> {
         }
         Peer::NoKey | Peer::OtherKey => None,
         Peer::Facts(facts) if !facts.is_partial => None,
-        Peer::Silent | Peer::Filtered | Peer::NoFacts | Peer::Facts(_) => {
+        Peer::Silent | Peer::Filtered => {
+            let problem = sentence!("{local} cannot reach ricci on {node}.", local = cluster.local(), node);
+            Some(Cause::of_node("not-checked", node, problem).advise(advice_for_ricci(node)))
+        }
+        Peer::NoFacts | Peer::Facts(_) => {
             let problem = sentence!("{node} was not checked, because its ricci did not report.", node);
             let advice = sentence!(
                 "Try again. If it stays so, update ricci there, and open TCP port 11111 for the other nodes."

@@ -5,9 +5,9 @@ use model::sentence;
 use model::status::{AlarmKind, Membership};
 
 use super::facts::{Firewall, KeyFile, NodeFacts, Peer, Unit};
+use super::firewall::{LINK_BLOCKED, open_cluster_ports};
 use super::node::{Machine, RESTART, key_differs, sync_command};
 use super::{Cause, Cluster, list, network, word};
-use crate::wire::api::PORT;
 
 /// Links come up within the token timeout; this is the margin for a busy machine.
 const LINK_MARGIN_MS: u64 = 2000;
@@ -123,7 +123,7 @@ fn filtered(cluster: &Cluster<'_>, node: &NodeName) -> Cause {
     if let Some((firewall, outline)) =
         facts.firewall.as_ref().zip(facts.outline()).filter(|_| is_alone && !facts.port_accepted)
     {
-        return opening(Cause::of_node("link-blocked", node, problem), local, firewall, outline.port.into());
+        return opening(Cause::of_node(LINK_BLOCKED, node, problem), local, firewall, outline.port.into());
     }
     let cause = Cause::of_node("node-filtered", node, problem).run_on(node, "clustat --diagnose".to_owned());
     cause.advise(sentence!("Its firewall may block them. To find out, run on {node}:", node))
@@ -131,7 +131,7 @@ fn filtered(cluster: &Cluster<'_>, node: &NodeName) -> Cause {
 
 fn opening(cause: Cause, node: &NodeName, firewall: &Firewall, port: u32) -> Cause {
     let advice = sentence!("To open the ports of the cluster in the firewall, run on {node}:", node);
-    cause.run_on(node, open_ports(firewall, port)).advise(advice)
+    cause.run_on(node, open_cluster_ports(firewall, port)).advise(advice)
 }
 
 /// Both nodes are in order by themselves.
@@ -166,7 +166,7 @@ fn between(cluster: &Cluster<'_>, node: &NodeName, theirs: &NodeFacts) -> Option
         other = second,
         port
     );
-    let cause = Cause::of_node("link-blocked", first, problem);
+    let cause = Cause::of_node(LINK_BLOCKED, first, problem);
     let firewalls =
         pair.iter().filter_map(|(name, facts)| Some((*name, facts.firewall.as_ref()?, facts.port_accepted)));
     // Both nodes may have one. An earlier rule can still drop a port that is accepted.
@@ -198,29 +198,6 @@ fn address_changed(node: &NodeName, facts: &NodeFacts) -> Option<Cause> {
     }
     let command = format!("ccs -h {0} --stopall --nodisable && ccs -h {0} --startall --noenable", word(node));
     Some(cause.run(command).advise(sentence!("To restart the whole cluster, which interrupts all services, run:")))
-}
-
-/// Opens the ports of the heartbeats, of both links and of ricci.
-fn open_ports(firewall: &Firewall, port: u32) -> String {
-    let first = port.saturating_sub(1);
-    let last = port + 1;
-    match firewall {
-        Firewall::Firewalld => {
-            let add = format!("firewall-cmd --add-service=ricci --add-port={first}-{last}/udp");
-            format!("{add} && {add} --permanent")
-        }
-        Firewall::Ufw => format!("ufw prepend allow {first}:{last}/udp && ufw prepend allow {PORT}/tcp"),
-        Firewall::Iptables => format!(
-            "iptables -I INPUT -p udp --dport {first}:{last} -j ACCEPT && iptables -I INPUT -p tcp --dport {PORT} -j ACCEPT"
-        ),
-        Firewall::Nftables { chains } => {
-            let insert = |chain: &Vec<String>| {
-                let insert = format!("nft insert rule {}", chain.iter().map(word).collect::<Vec<_>>().join(" "));
-                format!("{insert} udp dport {first}-{last} accept && {insert} tcp dport {PORT} accept")
-            };
-            chains.iter().map(insert).collect::<Vec<_>>().join(" && ")
-        }
-    }
 }
 
 /// The node is in a quorate corosync membership, and its rgmanager has not been admitted.

@@ -5,6 +5,7 @@
 //! each node and each service is reported, because the later ones follow from it.
 
 pub mod facts;
+pub mod firewall;
 mod latent;
 mod links;
 pub mod network;
@@ -202,14 +203,16 @@ pub fn diagnose(facts: &Facts, service: Option<&ServiceName>) -> Diagnosis {
         }
     }
     if let Some(status) = status.filter(|_| service.is_none()) {
-        add_unexplained(status, &mut causes);
+        add_unexplained(&cluster, status, &mut causes);
     }
     Diagnosis { node: cluster.local().clone(), member: status.is_some(), causes }
 }
 
 /// Adds the problems of health that no cause explains. A node without services can be added before its fence method.
-fn add_unexplained(status: &ClusterStatus, causes: &mut Vec<Cause>) {
-    if causes.iter().any(|cause| cause.code != "service-disabled") {
+fn add_unexplained(cluster: &Cluster<'_>, status: &ClusterStatus, causes: &mut Vec<Cause>) {
+    // Many nodes have a network manager that removes addresses, and that must not hide a problem.
+    let is_remover = |cause: &Cause| cause.code == network::REMOVES_ADDRESSES;
+    if causes.iter().any(|cause| cause.code != "service-disabled" && !is_remover(cause)) {
         return;
     }
     let is_owner = |node: &NodeName| status.services.iter().any(|service| service.owner.as_ref() == Some(node));
@@ -218,17 +221,20 @@ fn add_unexplained(status: &ClusterStatus, causes: &mut Vec<Cause>) {
     current.evidence.iter_mut().for_each(|evidence| evidence.hazards.clear());
     let problems = health(&Observation::Live(&current), &[], &Records::default(), status.at).problems.into_iter();
     let problems = problems.filter(|it| it.kind != ProblemKind::NoFenceMethod || it.nodes.iter().any(is_owner));
-    causes.extend(problems.map(|Problem { kind, summary, nodes, services, cause, advice, .. }| {
+    let unexplained = problems.map(|Problem { kind, key, summary, nodes, services, cause, advice, .. }| {
         let plain = Cause::new(kind.key(), sentence!("{^text}.", text = summary));
-        Cause {
+        let cause = Cause {
             node: nodes.into_iter().next(),
             service: services.into_iter().next(),
             problem: cause
                 .map_or(plain.problem, |cause| sentence!("{failure}: {cause}", failure = summary, cause).into()),
             advice: advice.unwrap_or(plain.advice),
             ..plain
-        }
-    }));
+        };
+        firewall::with_failover_ports(cause, cluster, status, &key)
+    });
+    let place = causes.iter().position(is_remover).unwrap_or(causes.len());
+    causes.splice(place..place, unexplained);
 }
 
 fn list<'a>(names: impl IntoIterator<Item = &'a NodeName>) -> String {

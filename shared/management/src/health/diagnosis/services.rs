@@ -5,10 +5,11 @@ use model::placement::why::{Explanation, NodeEligibility, NodeExplanation, Test,
 use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::{Sentence, Text};
-use model::status::{ClusterStatus, Failure, FencingStep, NodeStatus, Reason, ServiceStatus};
+use model::status::{ClientCheckState, ClusterStatus, Failure, FencingStep, NodeStatus, Reason, ServiceStatus};
 
 use super::facts::Peer;
-use super::{Cause, Cluster, last_line, word};
+use super::firewall::CLIENT_CHECK_FAILS;
+use super::{Cause, Cluster, firewall, last_line, word};
 
 /// Longest chain of dependencies that is followed.
 const DEPTH_MAX: usize = 16;
@@ -138,9 +139,13 @@ impl Services<'_> {
             }
             ServiceState::Started => {
                 let check = status.checks.iter().find(|check| check.state.is_failed())?;
-                let (summary, advice) = crate::health::client_check_advice(service, status.owner.as_ref()?, check);
+                let owner = status.owner.as_ref()?;
+                let (summary, advice) = crate::health::client_check_advice(service, owner, check);
                 let problem = sentence!("{why} ({failure})", why = summary, failure = check.cause.as_ref()?);
-                return Some(found("client-check-fails", problem).advise(advice));
+                let cause = found(CLIENT_CHECK_FAILS, problem).advise(advice);
+                let blocked = status.checks.iter().filter(|it| it.state == ClientCheckState::OwnerOnly);
+                let blocked = Vec::from_iter(blocked.filter(|_| check.state == ClientCheckState::OwnerOnly).cloned());
+                return Some(firewall::with_client_ports(cause, self.cluster, owner, &blocked));
             }
             ServiceState::Migrating => return None,
             _ => {}

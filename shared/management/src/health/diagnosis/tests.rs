@@ -242,6 +242,21 @@ fn service_that_fails_a_client_check_has_a_cause() {
     let cause = first(&facts);
     assert_eq!(cause.problem.as_str(), "web answers only on node1, not to other nodes (timeout)");
     assert!(cause.advice.starts_with("Check that the firewall of node1"), "{cause:?}");
+
+    let chains = vec![["ip", "my table", "in"].map(str::to_owned).to_vec()];
+    for (firewall, expected) in [
+        (Firewall::Ufw, "ufw prepend allow 80/tcp"),
+        (Firewall::Firewalld, "firewall-cmd --add-port=80/tcp && firewall-cmd --add-port=80/tcp --permanent"),
+        (Firewall::Iptables, "iptables -I INPUT -p tcp --dport 80 -j ACCEPT"),
+        (Firewall::Nftables { chains }, "nft insert rule ip 'my table' in tcp dport 80 accept"),
+    ] {
+        let owner = NodeFacts { firewall: Some(firewall), ..machine(1, &[1, 2, 3]) };
+        facts.peers[0].1 = Peer::Facts(Box::new(owner));
+        let cause = first(&facts);
+        assert_eq!((cause.run_on, cause.command.as_deref()), (Some(name(1)), Some(expected)));
+    }
+    facts.local.status.as_mut().unwrap().services[0].checks[0].state = model::status::ClientCheckState::ErrorAnswer;
+    assert_eq!(first(&facts).command, None, "the firewall does not cause an error of the server");
 }
 
 #[test]
