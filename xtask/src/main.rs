@@ -26,6 +26,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 use hosts::image::Suite;
+use hosts::profiles::HostProfile;
 use packaging::build::{ARCHITECTURES, Build, Profile};
 
 #[derive(Parser)]
@@ -67,7 +68,11 @@ enum Task {
     /// Fuzz every parser with libFuzzer: `--minutes N` for each; names select some.
     Fuzz(testing::fuzz::Selection),
     /// Build the Debian image for lab hosts, with our packages installed; commands that use hosts do this first (root).
-    Image,
+    Image {
+        /// Also build the image of hosts with the habits of this distribution, for `lab up --like`.
+        #[arg(long, value_enum)]
+        like: Option<HostProfile>,
+    },
     /// Build the earlier releases, for the tests of mixed clusters and upgrades.
     Releases,
     /// Run the tests on namespace-based hosts (root).
@@ -147,7 +152,7 @@ fn run_task() -> Result<()> {
         Task::Sim { arguments } => sim(&arguments),
         Task::Coverage => testing::coverage::everything(),
         Task::Fuzz(selection) => testing::fuzz::everything(&selection),
-        Task::Image => hosts::image::build(debian, profile),
+        Task::Image { like } => image(debian, profile, like),
         Task::Lab { kernel: true, arguments } => kernel_tests(debian, profile, &arguments),
         Task::Lab { arguments, .. } => lab(debian, profile, &arguments),
         Task::Releases => hosts::earlier_releases::build(),
@@ -169,6 +174,11 @@ fn run_task() -> Result<()> {
 fn setup() -> Result<()> {
     packages::install(packages::EVERYTHING)?;
     testing::axe::fetch()
+}
+
+fn image(debian: Suite, profile: Profile, like: Option<HostProfile>) -> Result<()> {
+    hosts::image::build(debian, profile)?;
+    like.map_or(Ok(()), |like| like.install(&packaging::deb::build(profile)?).map(drop))
 }
 
 fn chaos(debian: Suite, profile: Profile, arguments: &[String]) -> Result<()> {
@@ -218,6 +228,9 @@ fn cargo_test(debian: Suite, profile: Profile, package: &str, arguments: &[Strin
     }
     if arguments.is_empty() || arguments.iter().any(|name| name.contains("compose") || name.contains("quadlet")) {
         hosts::image::install_with_docker(&packaging::deb::build(profile)?)?;
+    }
+    for like in HostProfile::of_tests(arguments).filter(|_| package == "lab") {
+        like.install(&packaging::deb::build(profile)?)?;
     }
     let mut words = vec!["test", "--package", package, "--test", "hosts", "--"];
     words.extend(arguments.iter().map(String::as_str));

@@ -8,6 +8,7 @@ use std::fs::{self, File, Metadata};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use clap::ValueEnum;
 
 /// The file that lists the image's layers, one path per line. Relative to cargo's target directory.
 const LIST: &str = "lab/image";
@@ -23,6 +24,15 @@ const LIST_WITH_DOCKER: &str = "lab/image-with-docker";
 
 /// The file with the path of the kernel directory, for hosts that run their own kernel.
 const KERNEL: &str = "lab/kernel";
+
+/// The distribution whose habits the hosts have. They are made from Debian's packages, and ours are not installed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum HostProfile {
+    /// netplan with systemd-networkd, ufw, needrestart and unattended-upgrades.
+    Ubuntu,
+    /// NetworkManager, firewalld and dnf, without dpkg.
+    EnterpriseLinux,
+}
 
 /// Finds the folder with kernel, initrd and modules.
 pub(crate) fn find_kernel() -> Result<PathBuf> {
@@ -57,6 +67,16 @@ pub(crate) fn find_with_libvirt() -> Result<Vec<PathBuf>> {
 pub(crate) fn find_with_docker() -> Result<Vec<PathBuf>> {
     let missing = "there is no image with Docker yet; run: cargo xtask lab compose";
     read(&beside(&std::env::current_exe()?, LIST_WITH_DOCKER).context(missing)?)
+}
+
+/// Finds the layers of the image of a profile.
+pub(crate) fn find_like(profile: HostProfile) -> Result<Vec<PathBuf>> {
+    let name = match profile {
+        HostProfile::Ubuntu => "ubuntu",
+        HostProfile::EnterpriseLinux => "enterprise-linux",
+    };
+    let missing = || format!("there is no image like {name} yet; run: cargo xtask image --like {name}");
+    read(&beside(&std::env::current_exe()?, &format!("{LIST}-like-{name}")).with_context(missing)?)
 }
 
 /// Finds the layers of the image that has the package of an earlier release instead of ours.

@@ -38,7 +38,7 @@ pub mod without_fencing;
 
 pub use evidence::EvidenceGuard;
 pub use handle::{Lab, list};
-pub use image::image_has;
+pub use image::{HostProfile, image_has};
 pub use machine::sweep::{base_folder, sweep};
 pub use network::dns::DnsServer;
 pub use network::forward::Forward;

@@ -11,7 +11,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail};
 use clap::{Parser, Subcommand};
 use lab::guides::{self, OnDifference};
-use lab::{CableFault, Endpoint, Lab, LabOptions, Nic};
+use lab::{CableFault, Endpoint, HostProfile, Lab, LabOptions, Nic};
 
 /// Several cluster hosts on one machine, made of namespaces. Needs root.
 #[derive(Parser)]
@@ -35,6 +35,9 @@ enum Verb {
         /// Run each host in QEMU with its own kernel.
         #[arg(long)]
         kernel: bool,
+        /// Give the hosts the habits of this distribution; our packages are then only in their repository.
+        #[arg(long, value_enum, conflicts_with = "kernel")]
+        like: Option<HostProfile>,
         /// Stay in the foreground; the lab shuts down when this process exits or is killed.
         #[arg(long)]
         foreground: bool,
@@ -124,9 +127,12 @@ fn run(arguments: Arguments) -> Result<i32> {
     let name = arguments.name;
     let attach = || Lab::attach(&name);
     match arguments.verb {
-        Verb::Up { hosts, console, kernel, foreground } => {
+        Verb::Up { hosts, console, kernel, like, foreground } => {
             let mut options = LabOptions::hosts(hosts).name(&name);
             options.console = console;
+            if let Some(profile) = like {
+                options = options.like(profile)?;
+            }
             if kernel {
                 options = options.with_kernels()?;
             }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::image;
+use crate::image::{self, HostProfile};
 use crate::network::plan::CONSOLE;
 
 /// Options for a new lab. Start with `LabOptions::hosts(3)` and chain the methods below.
@@ -120,6 +120,12 @@ impl LabOptions {
     /// Boots Debian 13 with Docker, Compose and Podman.
     pub fn with_docker(mut self) -> Result<LabOptions> {
         self.image = image::find_with_docker()?;
+        Ok(self)
+    }
+
+    /// Boots a system with the habits of another distribution. Our packages are in its repository.
+    pub fn like(mut self, profile: HostProfile) -> Result<LabOptions> {
+        self.image = image::find_like(profile)?;
         Ok(self)
     }
 

@@ -27,6 +27,8 @@ pub(super) struct Table {
     pub(super) with_docker: Vec<String>,
     pub(super) with_kernels: Vec<String>,
     pub(super) with_releases: Vec<String>,
+    pub(super) like_ubuntu: Vec<String>,
+    pub(super) like_enterprise_linux: Vec<String>,
     #[serde(default)]
     pub(super) minutes: BTreeMap<String, u64>,
     #[serde(rename = "capability")]
@@ -89,6 +91,8 @@ impl Table {
             &self.with_docker,
             &self.with_kernels,
             &self.with_releases,
+            &self.like_ubuntu,
+            &self.like_enterprise_linux,
         ];
         let stories = self.capabilities.iter().filter_map(|one| one.debian13.as_ref());
         let all = listed.into_iter().chain(lists.into_iter().flatten()).chain(stories).chain(self.minutes.keys());

@@ -7,6 +7,7 @@ use super::capabilities::Table;
 use super::history::Record;
 use crate::hosts::earlier_releases;
 use crate::hosts::image::Suite;
+use crate::hosts::profiles::HostProfile;
 
 /// The expected minutes of a test, unless the table of capabilities gives more.
 const USUAL: u64 = 2;
@@ -26,6 +27,7 @@ pub(super) enum SharedSetup {
     Pacemaker,
     Libvirt,
     Docker,
+    Like(HostProfile),
     Kernel,
     PacemakerDisks,
     DockerDisks,
@@ -38,6 +40,7 @@ impl SharedSetup {
     pub(super) fn expected(self) -> Duration {
         Duration::from_mins(match self {
             Self::PacemakerDisks | Self::DockerDisks => 1,
+            Self::Like(_) => 2,
             Self::Pacemaker | Self::Libvirt | Self::Kernel => 3,
             Self::System(_) | Self::Docker | Self::Release(_) => 5,
         })
@@ -53,6 +56,8 @@ impl HostTest {
             (with_pacemaker, SharedSetup::Pacemaker),
             (self.is_in(&table.with_libvirt), SharedSetup::Libvirt),
             (with_docker, SharedSetup::Docker),
+            (self.is_in(&table.like_ubuntu), SharedSetup::Like(HostProfile::Ubuntu)),
+            (self.is_in(&table.like_enterprise_linux), SharedSetup::Like(HostProfile::EnterpriseLinux)),
             (self.is_emulated, SharedSetup::Kernel),
             (self.is_emulated && with_docker, SharedSetup::DockerDisks),
             (self.is_emulated && with_pacemaker, SharedSetup::PacemakerDisks),

@@ -167,6 +167,8 @@ mod tests {
         with_docker = []
         with_kernels = []
         with_releases = []
+        like_ubuntu = []
+        like_enterprise_linux = []
         capability = [
             { key = "a", sources = ["a.rs"], tests = ["a2", "a1"] },
             { key = "b", sources = ["b.rs"], tests = ["b"] },

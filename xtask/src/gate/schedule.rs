@@ -177,6 +177,7 @@ impl<'a> Schedule<'a> {
             SharedSetup::Pacemaker => Some(image::install_with_rivals(suite, archives)?),
             SharedSetup::Libvirt => Some(image::install_with_libvirt(suite, archives)?),
             SharedSetup::Docker => Some(image::install_with_docker(archives)?),
+            SharedSetup::Like(profile) => Some(profile.install(archives)?),
             SharedSetup::DockerDisks => kernel::make_disks(&image::install_with_docker(archives)?).map(|()| None)?,
             SharedSetup::Kernel => kernel::build().map(|()| None)?,
             SharedSetup::PacemakerDisks => {

@@ -41,7 +41,7 @@ const LIBVIRT: &[&str] = &["libvirt-daemon-system", "libvirt-clients", "qemu-sys
 const CONTAINERS: &[&str] =
     &["docker.io", "docker-cli", "docker-compose", "docker-registry", "podman", "crun", "busybox-static", "sqlite3"];
 /// The names of all other lists begin with this one.
-const LIST: &str = "image";
+pub(super) const LIST: &str = "image";
 const LIST_WITH_RIVALS: &str = "image-with-rivals";
 const LIST_WITH_LIBVIRT: &str = "image-with-libvirt";
 const LIST_WITH_DOCKER: &str = "image-with-docker";
@@ -239,7 +239,7 @@ pub(crate) fn install_with_docker(archives: &[PathBuf]) -> Result<PathBuf> {
 }
 
 /// One process at a time changes the layers.
-fn locked_folder() -> Result<(PathBuf, File)> {
+pub(super) fn locked_folder() -> Result<(PathBuf, File)> {
     let folder = std::path::absolute(run::target())?.join("lab");
     fs::create_dir_all(&folder)?;
     let lock = File::create(folder.join("lock"))?;
@@ -258,18 +258,23 @@ fn install_as(name: &str, suite: Suite, archives: &[PathBuf], extra: &[&str]) ->
 /// Adds the layer of the archives, and writes the list `name`.
 fn install_on(folder: &Path, base: PathBuf, name: &str, archives: &[PathBuf]) -> Result<PathBuf> {
     let ours = packages_on(folder, &base, archives)?;
-    let list = format!("{}\n{}\n", ours.join("tree").display(), base.join("tree").display());
-    fs::write(folder.join("image.new"), list)?;
+    write_list(folder, name, &[ours, base])
+}
+
+/// Writes the list `name` of these layers, which end with Debian, and removes the layers that have become unused.
+pub(super) fn write_list(folder: &Path, name: &str, layers: &[PathBuf]) -> Result<PathBuf> {
+    let lines: Vec<String> = layers.iter().map(|layer| layer.join("tree").display().to_string()).collect();
+    fs::write(folder.join("image.new"), lines.join("\n") + "\n")?;
     fs::rename(folder.join("image.new"), folder.join(name))?;
     let files = fs::read_dir(folder)?.flatten().filter(|file| file.file_name().to_string_lossy().starts_with(LIST));
     let lists: Vec<String> = files.map(|list| fs::read_to_string(list.path()).unwrap_or_default()).collect();
     let listed = lists.iter().flat_map(|list| list.lines()).filter_map(|tree| Path::new(tree).parent());
-    remove_old(folder, &[base].into_iter().chain(listed.map(Path::to_owned)).collect::<Vec<_>>())?;
+    remove_old(folder, &layers.last().cloned().into_iter().chain(listed.map(Path::to_owned)).collect::<Vec<_>>())?;
     Ok(folder.join(name))
 }
 
 /// The layer of Debian. The demo takes that of the tests if it exists.
-fn base(folder: &Path, suite: Suite, purpose: Purpose) -> Result<PathBuf> {
+pub(super) fn base(folder: &Path, suite: Suite, purpose: Purpose) -> Result<PathBuf> {
     let for_tests = DebianLayer {
         prefix: suite.name().to_owned(),
         variant: "important",
@@ -356,7 +361,7 @@ impl DebianLayer {
 }
 
 /// The archives that the layer of Debian needs to install these packages.
-fn download(base: &Path, names: &[&str]) -> Result<Vec<PathBuf>> {
+pub(super) fn download(base: &Path, names: &[&str]) -> Result<Vec<PathBuf>> {
     if names.is_empty() {
         return Ok(Vec::new());
     }
@@ -374,7 +379,7 @@ fn download(base: &Path, names: &[&str]) -> Result<Vec<PathBuf>> {
         ];
         let places = places.each_ref().map(String::as_str);
         progress::step("updating the hosts' lists", Command::new("apt-get").args(["update", "-q"]).args(places))?;
-        let words = ["install", "-q", "-y", "--download-only", "--no-install-recommends"];
+        let words = ["install", "-q", "-y", "--download-only", "--reinstall", "--no-install-recommends"];
         progress::step(
             "downloading packages for the hosts",
             Command::new("apt-get").args(words).args(places).args(names),

@@ -3,3 +3,4 @@
 pub(crate) mod earlier_releases;
 pub(crate) mod image;
 pub(crate) mod kernel;
+pub(crate) mod profiles;

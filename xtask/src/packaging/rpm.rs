@@ -60,7 +60,11 @@ fn write_spec(folder: &Path, build: &Build) -> Result<String> {
 /// Packages compiled programs.
 pub(crate) fn pack_into(folder: &Path, build: &Build) -> Result<Vec<PathBuf>> {
     let (spec, machine, revision) = (write_spec(folder, build)?, machine(&build.architecture), &build.revision.name);
-    let compression = if build.compression == Compression::Best { "w19.zstdio" } else { "w1.zstdio" };
+    let compression = match build.compression {
+        Compression::None => "w.ufdio",
+        Compression::Fast => "w1.zstdio",
+        Compression::Best => "w19.zstdio",
+    };
     let definitions = [
         &format!("_topdir {}", folder.display()),
         &format!("programs {}", build.programs.display()),

@@ -27,6 +27,9 @@ pub(crate) const BOOT_ID: &str = "/run/.boot_id";
 const NOTIFY: &str = "run/host/notify";
 pub(super) const NOTIFY_OUTSIDE: &str = "notify";
 
+/// The image of a profile has this program, which prepares udev and the network before it executes systemd.
+const PROFILE_BOOT: &str = "/usr/local/lib/lab/boot";
+
 /// Runs as pid 1.
 pub(super) fn main(folder: &Path, host: usize) -> Result<i32> {
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
@@ -174,5 +177,6 @@ fn become_systemd() -> Result<i32> {
     rustix::stdio::dup2_stdout(&console)?;
     let environment =
         [("container", "lab"), ("PATH", SYSTEM_PATH), ("TERM", "dumb"), ("NOTIFY_SOCKET", &format!("/{NOTIFY}"))];
-    Err(Command::new("/sbin/init").env_clear().envs(environment).exec()).context("cannot run /sbin/init")
+    let init = if Path::new(PROFILE_BOOT).exists() { PROFILE_BOOT } else { "/sbin/init" };
+    Err(Command::new(init).env_clear().envs(environment).exec()).with_context(|| format!("cannot run {init}"))
 }

@@ -57,8 +57,10 @@ pub(super) fn main(folder: &Path, host: usize) -> Result<i32> {
         return Ok(machine.wait()?.code().unwrap_or(0));
     }
     set_addresses(host)?;
-    // The clock, kernel modules and I/O ports belong to the whole machine: nothing in a host may touch them.
-    for capability in [CapabilitySet::SYS_TIME, CapabilitySet::SYS_MODULE, CapabilitySet::SYS_RAWIO] {
+    // The clock, kernel modules, I/O ports and AppArmor's profiles belong to the whole machine: nothing in a host may touch them.
+    for capability in
+        [CapabilitySet::SYS_TIME, CapabilitySet::SYS_MODULE, CapabilitySet::SYS_RAWIO, CapabilitySet::MAC_ADMIN]
+    {
         rustix::thread::remove_capability_from_bounding_set(capability)?;
     }
     // Last, since the first process started after this becomes pid 1.

@@ -54,6 +54,7 @@ mod postgresql;
 mod power_off;
 mod probe_port;
 mod probes;
+mod profiles;
 mod promotable;
 mod quorum_device;
 mod real_servers;
