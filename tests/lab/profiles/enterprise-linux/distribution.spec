@@ -6,15 +6,20 @@
 %global _binary_payload w.ufdio
 %global units /usr/lib/systemd/system
 
-Name:           systemd
-Version:        252
+Name:           %{package_name}-source
+Version:        1
 Release:        %{release}
-Summary:        systemd of Debian
+Summary:        Programs of Debian
 License:        Various
+%description
+
+%package -n systemd
+Version:        252
+Summary:        systemd of Debian
 AutoReqProv:    no
 Provides:       system-release(releasever) = 9
 Provides:       /bin/sh
-%description
+%description -n systemd
 
 %package -n corosync
 Version:        3.1.7
@@ -52,7 +57,7 @@ install -D /usr/sbin/apache2 usr/libexec/httpd/httpd
 printf '#!/bin/sh\nexec /usr/libexec/httpd/httpd -d /etc/httpd -f conf/httpd.conf "$@"\n' >usr/sbin/httpd
 chmod 755 usr/sbin/httpd
 
-%files
+%files -n systemd
 /usr/bin/systemctl
 /usr/lib/systemd/systemd
 /usr/lib/systemd/systemd-journald
@@ -82,13 +87,13 @@ chmod 755 usr/sbin/httpd
 /usr/sbin/smbd
 %{units}/smb.service
 
-%postun
+%postun -n systemd
 [ $1 -eq 0 ] || systemctl daemon-reexec
 
-%transfiletriggerin -- %{units}
+%transfiletriggerin -n systemd -- %{units}
 systemctl daemon-reload
 
-%transfiletriggerpostun -- %{units}
+%transfiletriggerpostun -n systemd -- %{units}
 systemctl daemon-reload
 systemctl reload-or-restart --marked
 

@@ -34,16 +34,21 @@ chmod 755 /usr/local/sbin/publish-updates
 
 # The second build is the update in the repository `security`.
 for release in 1 2; do
-    rpmbuild -bb --quiet --define "_topdir /mnt/rpm" --define "_rpmdir /mnt/$release" --define "release $release" \
-        --define "_sourcedir $here" "$here/distribution.spec"
+    mkdir "/mnt/$release"
+    # ricci treats the packages of one source as one server, so each gets a source of its own.
+    for name in systemd corosync httpd samba; do
+        rpmbuild -bb --quiet --define "_topdir /mnt/rpm" --define "package_name $name" --define "release $release" \
+            --define "_sourcedir $here" "$here/distribution.spec"
+        cp /mnt/rpm/RPMS/*/"$name"-*-"$release".*.rpm "/mnt/$release"
+    done
 done
 rm -r /etc/apache2 /usr/lib/apache2 /usr/sbin/apache2* /usr/sbin/apachectl /usr/sbin/a2* /etc/logrotate.d/apache2
 rm /usr/lib/systemd/system/apache* /usr/lib/systemd/system/smb*.service /usr/lib/systemd/system/nmb*.service
 rm /etc/init.d/apache* /etc/init.d/smbd /etc/init.d/nmbd /etc/init.d/corosync /etc/samba/smb.conf
 useradd --system --user-group --home-dir /usr/share/httpd --no-create-home --shell /sbin/nologin apache
-rpm --install --noscripts --notriggers /mnt/1/*/*.rpm
+rpm --install --noscripts --notriggers /mnt/1/*.rpm
 mkdir -p /srv/repository/security
-cp /mnt/2/*/*.rpm /srv/repository/security
+cp /mnt/2/*.rpm /srv/repository/security
 createrepo_c --quiet /srv/repository/security
 
 # Debian has the module of dnf-automatic, but neither its program nor its unit.

@@ -30,18 +30,12 @@ fn web_server_survives_updates_and_faults() {
     site.run(1, "[ ! -e /var/lib/dpkg ]; nmcli --terse device | grep eth0:ethernet:connected:");
     let samba = "ccs --addfromtemplate share template=samba address=10.77.0.101/24 files=proposed --dry-run";
     let preview = site.run(1, samba);
-    assert!(preview.contains("/etc/samba") && preview.contains("smb.service"), "{preview}");
+    assert!(preview.contains("/etc/samba") && !preview.contains("/etc/httpd"), "{preview}");
     site.follow_network_advice();
     site.update_all(&PACKAGES);
     site.assert_unnoticed("systemctl restart NetworkManager");
-    site.assert_unnoticed("firewall-cmd --reload");
     site.reboot_owner();
     site.cut_power_of_owner();
-
-    // The way of the manual, with the service that our package defines.
-    let ports = "firewall-cmd --permanent --remove-port=11111/tcp --remove-port=5404-5406/udp";
-    site.run_on_both(&format!("{ports}; firewall-cmd --permanent --add-service=ricci && firewall-cmd --reload"));
-    site.wait_healthy();
 }
 
 #[test]

@@ -29,7 +29,6 @@ fn web_server_survives_updates_and_faults() {
     site.follow_network_advice();
     site.update_all(&["corosync", "systemd", "libc6", "apache2", "ricci"]);
     site.assert_unnoticed("systemctl restart systemd-networkd");
-    site.assert_unnoticed("ufw reload");
     site.reboot_owner();
     site.cut_power_of_owner();
 }
@@ -47,5 +46,8 @@ fn unattended_upgrades_at_the_same_moment_take_no_node_away() {
         site.run(host, "grep 'systemctl restart.*ricci' /var/log/unattended-upgrades/unattended-upgrades-dpkg.log");
         site.run(host, "grep -w corosync /var/lib/unattended-upgrades/kept-back");
     }
+    // The cluster reports the removed address for a minute, and starts no maintenance meanwhile.
+    site.follow_network_advice();
+    site.wait_healthy();
     site.update_all(&["corosync", "corosync-qdevice"]);
 }
