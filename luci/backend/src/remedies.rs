@@ -4,7 +4,7 @@ use management::health::Remedy;
 use model::status::Command;
 
 use crate::repo::accounts::users::Role;
-use crate::url::part;
+use crate::url::{encode, part};
 
 /// A page to open, or a form to submit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,15 +28,37 @@ pub fn destination(cluster: &str, remedy: &Remedy) -> Destination {
         ..page(Role::Operator, format!("/services/{}/request", part(service.as_str())))
     };
     let of_copy = |role, service: &model::ids::ServiceName, node: &model::ids::NodeName, verb: &str| {
-        page(role, format!("/services/{}/{verb}?node={}", part(service.as_str()), crate::url::encode(node.as_str())))
+        page(role, format!("/services/{}/{verb}?node={}", part(service.as_str()), encode(node.as_str())))
+    };
+    let of_service = |role, service: &model::ids::ServiceName, rest: &str| {
+        page(role, format!("/services/{}/{rest}", part(service.as_str())))
     };
     match remedy {
-        Remedy::AcceptLoss { service } => {
-            page(Role::Administrator, format!("/services/{}/accept-loss", part(service.as_str())))
+        Remedy::UseFiles { service, source } => {
+            let query = Vec::from_iter(source.fields().map(|(key, value)| format!("{key}={}", encode(value))));
+            of_service(Role::Administrator, service, &format!("sync-files?{}", query.join("&")))
         }
-        Remedy::StartEmpty { service } => {
-            page(Role::Administrator, format!("/services/{}/start-empty", part(service.as_str())))
+        Remedy::EndStandby { node } => of_node(Role::Operator, node, "/unstandby"),
+        Remedy::Unfreeze { service } => request(service, "unfreeze"),
+        Remedy::Unlock => Destination {
+            form: Some(vec![("verb", "unlock".into()), ("preview", "on".into())]),
+            ..page(Role::Operator, "/lock".into())
+        },
+        Remedy::BackUp { service } => {
+            Destination { form: Some(Vec::new()), ..of_service(Role::Operator, service, "back-up") }
         }
+        Remedy::TestRestore { service } => of_service(Role::Administrator, service, "test-restore"),
+        Remedy::Restore { service } => of_service(Role::Administrator, service, "restore"),
+        Remedy::EditBackups { service } => of_service(Role::Administrator, service, "backups"),
+        Remedy::EditDatabase { service } => of_service(Role::Administrator, service, "database"),
+        Remedy::RestartDatabase { service } => of_service(Role::Administrator, service, "rolling-restart"),
+        Remedy::UpdateApplication { service } => of_service(Role::Administrator, service, "update-application"),
+        Remedy::GrowFolder { service, folder } => {
+            of_service(Role::Administrator, service, &format!("grow-folder?folder={}", encode(folder)))
+        }
+        Remedy::ShowStorage => page(Role::Viewer, "/storage".into()),
+        Remedy::AcceptLoss { service } => of_service(Role::Administrator, service, "accept-loss"),
+        Remedy::StartEmpty { service } => of_service(Role::Administrator, service, "start-empty"),
         Remedy::RebuildCopy { service, node } => of_copy(Role::Operator, service, node, "rebuild-copy"),
         Remedy::DiscardData { service, node } => of_copy(Role::Administrator, service, node, "discard-data"),
         Remedy::EditFenceDevice { device } => page(Role::Administrator, format!("/fence-devices/{}", part(device))),

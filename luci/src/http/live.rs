@@ -240,7 +240,7 @@ async fn cluster_parts(
             },
             "requests" => requests_panel(app, cluster).await?.render()?,
             "storage" => storage_panel(app, who, cluster).await?.render()?,
-            "verdict" => readiness::VerdictPanel::new(who, &cluster.name, &snapshot).render()?,
+            "verdict" => readiness::VerdictPanel::new(&snapshot).render()?,
             "checks" => checks_panel(app, who, cluster).await?.render()?,
             "events" => events_panel(app, cluster, &filter(wanted)).await?.with_logs(&cluster.name, who).render()?,
             "list" => {

@@ -279,6 +279,9 @@ async fn a_service_name_from_the_cluster_itself_is_shown_as_text() {
     assert!(!page.body.contains("<script>alert"), "{}", page.body);
     let versions = browser.wait_for("/clusters/alpha/configure", "changed outside luci").await;
     assert!(versions.body.contains("data-test=\"version-2\""));
+    let overview = browser.get("/clusters/alpha").await.body;
+    let change = overview.split_once("data-test=\"last-change\"").expect("the last change").1;
+    assert!(change.contains("added (outside luci)") && !change.contains("<script>alert"), "{change}");
 }
 
 /// Measures how long this thread, which runs luci and the nodes, has had nothing to do. The time on a processor and in

@@ -4,12 +4,13 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use management::wire::service_files::{Programs, file_list, sync_command};
+use management::wire::service_files::{Programs, file_list, source_command};
 use model::conf::services::service_files::{FileSet, is_within, write_paths};
 use model::feature::Feature;
 use model::ids::NodeName;
-use model::rhel6_text::shell_word;
+
 use model::sentence;
+use model::status::FileSource;
 use node::service_files::Result;
 use node::service_files::messages::{ScanResponse, ScanTrigger};
 use node::service_files::version::{changed, with_attributes_of};
@@ -136,11 +137,9 @@ pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: ScanTrigger)
     }
     let name = ctx.name.bare();
     let node = &ctx.me;
-    let mut command = sync_command(&ctx.name, owner);
+
     linked.retain(|root| paths.iter().any(|path| is_within(path, root)));
-    command.extend(
-        write_paths(&(&ctx.files.paths | &linked)).map(|paths| format!(" paths=proposed,{}", shell_word(&paths))),
-    );
+    let source = proposed_with(ctx, owner, &linked);
     Ok(ScanResponse::Problem {
         cause: sentence!(
             "{node} has other settings for {name} than {owner}: {files}",
@@ -150,10 +149,17 @@ pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: ScanTrigger)
             files = file_list(&paths)
         ),
         remedy: sentence!(
-            "If that is intended, add the comment node-specific to the file. To synchronize the files, run: {command}",
-            command
-        ),
+            "Synchronize the files. If the difference is intended, add the comment node-specific to the file."
+        )
+        .with_command(sentence!("To use the files of {from}, run:", from = owner), source_command(&ctx.name, &source)),
+        source: Some(source),
     })
+}
+
+/// The proposed paths of the owner, with the declared ones and these.
+fn proposed_with(ctx: &Context, owner: &NodeName, further: &BTreeSet<String>) -> FileSource {
+    let paths = write_paths(&(&ctx.files.paths | further)).map(|paths| format!("proposed,{paths}"));
+    FileSource { paths: paths.unwrap_or_default(), ..FileSource::of(owner) }
 }
 
 /// `found`: the differences in the settings, none of which counts.
@@ -175,10 +181,8 @@ async fn look_beyond_settings(
         return Ok(ScanResponse::Compared { skipped });
     }
     let roots = BTreeSet::from_iter(differing.values().cloned());
-    let mut command = sync_command(&ctx.name, owner);
-    command.extend(
-        write_paths(&(&ctx.files.paths | &roots)).map(|paths| format!(" paths=proposed,{}", shell_word(&paths))),
-    );
+
+    let source = proposed_with(ctx, owner, &roots);
     Ok(ScanResponse::Problem {
         cause: sentence!(
             "{node} has other program files for {name} than {owner}: {files}",
@@ -188,8 +192,9 @@ async fn look_beyond_settings(
             files = file_list(&Vec::from_iter(differing.into_keys()))
         ),
         remedy: sentence!(
-            "Install the same release on both nodes. A small folder without data can follow the service instead: {command}",
-            command
-        ),
+            "Install the same release on both nodes. A small folder without data can follow the service instead."
+        )
+        .with_command(sentence!("To use the files of {from}, run:", from = owner), source_command(&ctx.name, &source)),
+        source: Some(source),
     })
 }

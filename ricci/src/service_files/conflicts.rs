@@ -1,9 +1,9 @@
 //! The problems of files that only an administrator can settle, each with its remedy.
 
-use management::wire::service_files::{file_list, sync_command};
+use management::wire::service_files::{file_list, source_command};
 use model::ids::NodeName;
-use model::rhel6_text::shell_word;
 use model::sentence;
+use model::status::FileSource;
 use node::service_files::messages::ScanResponse;
 use node::service_files::version::Version;
 
@@ -29,25 +29,23 @@ pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan,
     }
     // The command would delete these on every node.
     let absent: Vec<String> = plan.held.iter().filter(|path| !version.tree.contains_key(*path)).cloned().collect();
-    let remedy = if absent.is_empty() {
-        let source = if ctx.is_member(owner) {
-            sync_command(&ctx.name, owner)
-        } else {
-            format!("{} version={}", sync_command(&ctx.name, node), version.id())
-        };
-        sentence!(
-            "Make the change on both nodes, or add the comment node-specific. To copy such a file as it is, run: {command}",
-            command = format!("{source} also={}", shell_word(plan.held.join(",")))
-        )
-    } else {
-        sentence!(
+    if !absent.is_empty() {
+        let remedy = sentence!(
             "{owner} does not have {files}. Create such a file there, delete it on {node}, or add the comment node-specific.",
             owner,
             files = file_list(&absent),
             node
-        )
+        );
+        return ScanResponse::Problem { cause, remedy, source: None };
+    }
+    let also = plan.held.join(",");
+    let source = match ctx.is_member(owner) {
+        true => FileSource { also, ..FileSource::of(owner) },
+        false => FileSource { also, version: version.id().to_string(), ..FileSource::of(node) },
     };
-    ScanResponse::Problem { cause, remedy }
+    let remedy = sentence!("Make the change on both nodes, or add the comment node-specific.")
+        .with_command(sentence!("To copy such a file as it is, run:"), source_command(&ctx.name, &source));
+    ScanResponse::Problem { cause, remedy, source: Some(source) }
 }
 
 /// `from`: the node whose files the advice proposes.
@@ -70,12 +68,11 @@ pub(super) fn of_conflict(
             sentence!("The files of {name} were changed on both {owner} and {node}: {files}", name, owner, node, files)
         }
     };
+    let source = FileSource::of(from);
     let remedy = sentence!(
-        "{node} gets no files until you choose which node's files to use; the others are kept as a version. To use \
-         those of {from}, run: {command}",
-        node,
-        from,
-        command = sync_command(&ctx.name, from)
-    );
-    ScanResponse::Problem { cause, remedy }
+        "{node} gets no files until you choose which node's files to use; the others are kept as a version.",
+        node
+    )
+    .with_command(sentence!("To use the files of {from}, run:", from), source_command(&ctx.name, &source));
+    ScanResponse::Problem { cause, remedy, source: Some(source) }
 }

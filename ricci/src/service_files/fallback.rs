@@ -144,12 +144,12 @@ pub(super) fn problem(replica: &mut Replica, ctx: &Context) -> Result<Option<Sca
             files = file_list(&reverted)
         );
         let remedy = sentence!(
-            "Your changes are kept in {folder} on {node}. Make them again on the owner. To discard them, run: {keep}",
+            "Your changes are kept in {folder} on {node}. Make them again on the owner.",
             folder,
-            node = ctx.me,
-            keep
-        );
-        return Ok(Some(ScanResponse::Problem { cause, remedy }));
+            node = ctx.me
+        )
+        .with_command(sentence!("To discard them, run:"), keep);
+        return Ok(Some(ScanResponse::Problem { cause, remedy, source: None }));
     }
     let cause = sentence!(
         "{name} did not start on {node} with the changes to {files}, so the cluster went back to version {id} of its files",
@@ -158,13 +158,13 @@ pub(super) fn problem(replica: &mut Replica, ctx: &Context) -> Result<Option<Sca
         files = file_list(&fallback.paths()),
         id = fallback.used
     );
+    let restore = format!("{} version={}", sync_command(&ctx.name, &ctx.me), fallback.replaced);
     let remedy = sentence!(
-        "Your changes are kept in {folder} on {node}. Correct them, and make them again on the owner. To put them \
-            back as they were, run: {restore}. To discard them, run: {keep}",
+        "Your changes are kept in {folder} on {node}. Correct them, and make them again on the owner.",
         folder,
-        node = ctx.me,
-        restore = format!("{} version={}", sync_command(&ctx.name, &ctx.me), fallback.replaced),
-        keep
-    );
-    Ok(Some(ScanResponse::Problem { cause, remedy }))
+        node = ctx.me
+    )
+    .with_command(sentence!("To put them back as they were, run:"), restore)
+    .with_command(sentence!("To discard them, run:"), keep);
+    Ok(Some(ScanResponse::Problem { cause, remedy, source: None }))
 }

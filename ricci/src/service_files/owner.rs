@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 use commands::terminal::clock;
 use futures_util::future::join_all;
 use machine::packages;
-use management::wire::service_files::{file_list, file_names, sync_command};
+use management::wire::service_files::{file_list, file_names, source_command, sync_command};
 use model::conf::services::service_files::write_paths;
 use model::ids::NodeName;
 use model::rhel6_text::shell_word;
 use model::sentence;
 use model::sentence::Sentence;
+use model::status::FileSource;
 use node::service_files::messages::{ScanResponse, ScanTrigger};
 use node::service_files::version::{Tree, changed};
 use node::service_files::{Result, is_changing};
@@ -71,9 +72,10 @@ fn unsettled(replica: &mut Replica, ctx: &Context) -> Result<(ScanResponse, bool
             node,
             files = file_list(&plan.take)
         );
-        let command = format!("{} version={id}", sync_command(&ctx.name, owner));
-        let remedy = sentence!("To get them, run this, and reload the server: {command}", command);
-        return Ok((ScanResponse::Problem { cause, remedy }, has_conflict));
+        let source = FileSource { version: id, ..FileSource::of(owner) };
+        let remedy = sentence!("Get the newer files, then reload the server.")
+            .with_command(sentence!("Run:"), source_command(&ctx.name, &source));
+        return Ok((ScanResponse::Problem { cause, remedy, source: Some(source) }, has_conflict));
     }
     let has_conflict = has_conflict && !plan.take.is_empty();
     // With a version of its own, the standbys compare the files that this node really has.
@@ -132,7 +134,8 @@ async fn look_at_edits(
             node,
             why
         ),
-        remedy: sentence!("Remove the cause. If the files are right, run: {command}", command),
+        remedy: sentence!("Remove the cause.").with_command(sentence!("If the files are right, run:"), command),
+        source: None,
     })
 }
 
@@ -149,10 +152,11 @@ fn of_restless(ctx: &Context, paths: &[String]) -> ScanResponse {
             node,
             files
         ),
-        remedy: sentence!(
-            "The other files are copied. If the server writes such a file, run: {command}",
-            command = format!("{} except={}", sync_command(&ctx.name, node), shell_word(&except))
+        remedy: sentence!("The other files are copied.").with_command(
+            sentence!("If the server writes such a file, run:"),
+            format!("{} except={}", sync_command(&ctx.name, node), shell_word(&except)),
         ),
+        source: None,
     }
 }
 

@@ -104,13 +104,11 @@ fn of_failed_reload(ctx: &Context, unit: &str, current: &Version) -> ScanRespons
         name = ctx.name.bare(),
         files = file_names(&current.about.changed, current.about.changed_count)
     );
-    let remedy = sentence!(
-        "Correct the files, then run on {node}: systemctl reload {word}. To go back to an earlier version, run: {command}",
-        node = ctx.me,
-        word = shell_word(unit),
-        command = format!("{} version=NUMBER", sync_command(&ctx.name, &ctx.me))
-    );
-    ScanResponse::Problem { cause, remedy }
+    let back = format!("{} version=NUMBER", sync_command(&ctx.name, &ctx.me));
+    let remedy = sentence!("Correct the files on {node}.", node = ctx.me)
+        .with_command(sentence!("Then run on {by}:", by = ctx.me), format!("systemctl reload {}", shell_word(unit)))
+        .with_command(sentence!("To go back to an earlier version, run:"), back);
+    ScanResponse::Problem { cause, remedy, source: None }
 }
 
 /// On a standby: keeps the versions that have served, also those that it has missed.

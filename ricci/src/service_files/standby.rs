@@ -175,7 +175,9 @@ pub(super) async fn look(
                 name,
                 why
             ),
-            remedy: sentence!("Remove the cause. The node retries by itself, or at once with: {command}", command),
+            remedy: sentence!("Remove the cause; the node retries by itself.")
+                .with_command(sentence!("To retry now:"), command),
+            source: None,
         },
         Ok(()) => ScanResponse::Fine,
     })

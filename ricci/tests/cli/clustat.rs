@@ -55,8 +55,14 @@ fn problems_name_commands_and_the_task_that_causes_them() {
     );
     status.nodes.pop();
     status.nodes[1].fence_proofs = serde_json::from_str(r#"[{"method": "power", "verdict": "untried"}]"#).unwrap();
-    let ran = problems(status);
+    let ran = problems(status.clone());
     assert!(ran.out.contains("Command      : ccs --runfencetest node2 powercycle"), "{}", ran.out);
+
+    status.evidence = Some(Box::default());
+    status.quorum.votes_expected = status.quorum.votes;
+    let ran = FakeRgmanager::with_status(status).run("clustat", &["--ready"]);
+    let answer = "Not proven ready: Fencing is untested on node2\n";
+    assert!(ran.code == 0 && ran.out.starts_with(answer) && !ran.out.contains("No problems"), "{}", ran.out);
 }
 
 #[test]

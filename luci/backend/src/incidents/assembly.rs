@@ -114,7 +114,7 @@ impl Scan {
         let until = spans().try_fold(i64::MIN, |last, (_, until)| Some(last.max(until?)));
         let traces = lost().map(|one| &one.trace).chain(down().map(|one| &one.trace));
         let events = traces.flat_map(|trace| trace.events.iter().copied()).collect();
-        Incident { from, until, losses: lost().map(loss).collect(), outages, events }
+        Incident { from, until, losses: lost().map(loss).collect(), outages, events, is_drill: false }
     }
 
     fn outage(&self, down: &ServiceOutage) -> Outage {

@@ -168,6 +168,9 @@ pub struct Incident {
     pub outages: Vec<Outage>,
     /// The IDs of its events.
     events: BTreeSet<i64>,
+    /// A drill has caused it. That follows from the stored drills.
+    #[serde(skip)]
+    pub is_drill: bool,
 }
 
 impl Incident {

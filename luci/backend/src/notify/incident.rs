@@ -175,7 +175,13 @@ mod tests {
 
         let begun = message(&events[3..], &Records { unprotected: vec!["node1".into()], ..Records::default() });
         assert_eq!((begun.kind, begun.title.as_str()), (NoticeKind::Begun, "alpha: db, web are down"));
-        assert!(begun.text.contains("What to do:\n- No fence method for node1\n"), "{}", begun.text);
+        assert!(
+            begun.text.contains(
+                "What to do:\n- Services stay down if their node fails\n  Cause: No fence method for node1\n"
+            ),
+            "{}",
+            begun.text
+        );
         assert!(begun.text.ends_with("node1: https://luci:8084/clusters/alpha/nodes/node1"), "{}", begun.text);
         assert_eq!(begun.incident, over.incident, "one incident");
     }

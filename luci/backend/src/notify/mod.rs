@@ -47,8 +47,8 @@ impl ClusterLink<'_> {
 
     /// A problem as an item of a list, with its cause, what to do, and links to the pages that help.
     fn problem_lines(self, problem: &Problem) -> Vec<String> {
-        let cause = problem.cause.as_ref().map(|cause| format!(" ({cause})")).unwrap_or_default();
-        let mut lines = vec![format!("- {}{cause}", problem.summary)];
+        let mut lines = vec![format!("- {}", problem.title())];
+        lines.extend(problem.reason(problem.cause.as_ref()).map(|cause| format!("  Cause: {cause}")));
         lines.extend([&problem.next, &problem.advice].into_iter().flatten().map(|text| format!("  {text}")));
         for remedy in &problem.remedies {
             // A message cannot submit a form; those buttons are on the overview.

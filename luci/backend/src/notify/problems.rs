@@ -1,8 +1,9 @@
 //! Messages about the problems of a cluster, and about a channel that fails.
 
-use management::health::{self, Problem};
+use management::health::{self, Acceptance, Problem};
 
 use super::ClusterLink;
+use crate::clock;
 use crate::repo::history::notifications::{NewNotice, NoticeKind, Severity};
 use crate::url::part;
 
@@ -33,7 +34,7 @@ impl ClusterLink<'_> {
     pub fn of_problems(self, problems: &[&Problem]) -> Option<NewNotice> {
         let first = problems.first()?;
         let lines: Vec<String> = problems.iter().flat_map(|problem| self.problem_lines(problem)).collect();
-        Some(self.notice(NoticeKind::Begun, severity_of(first), title(&first.summary, problems.len()), &lines))
+        Some(self.notice(NoticeKind::Begun, severity_of(first), title(first.title(), problems.len()), &lines))
     }
 
     /// One message for the end of the problems with these summaries, if there are any.
@@ -42,6 +43,16 @@ impl ClusterLink<'_> {
         let lines = summaries.iter().map(|summary| format!("- {summary}"));
         let lines: Vec<String> = std::iter::once("These problems are solved:".to_owned()).chain(lines).collect();
         Some(self.notice(NoticeKind::Over, Severity::Info, title, &lines))
+    }
+
+    /// One message for reported problems that remain as accepted risks, if there are any.
+    pub fn of_accepted_risks(self, risks: &[(&str, &Acceptance)]) -> Option<NewNotice> {
+        let title = format!("risk accepted: {}", title(risks.first()?.0, risks.len()));
+        let lines = risks.iter().map(|(summary, Acceptance { by, reason, until })| {
+            format!("- {summary}\n  Accepted by {by} until {}: {reason}", clock::text(clock::ms(*until)))
+        });
+        let head = "These problems remain, and are not reported while their risk is accepted:".to_owned();
+        Some(self.notice(NoticeKind::Over, Severity::Info, title, &Vec::from_iter(std::iter::once(head).chain(lines))))
     }
 
     fn notice(self, kind: NoticeKind, severity: Severity, title: String, lines: &[String]) -> NewNotice {

@@ -84,6 +84,17 @@ impl NodeObservation {
     }
 }
 
+/// The cluster software of a node has joined within this time after its boot, unless something is wrong.
+const BOOT_S: u64 = 60;
+
+impl NodeObservation {
+    fn is_booting(&self, now: i64) -> bool {
+        let Some((report, at)) = self.report.as_ref().zip(self.report_at) else { return false };
+        let uptime_s = report.uptime_s + (now - at).unsigned_abs() / 1000;
+        self.silent_since.is_none() && report.rgmanager.enabled_at_boot && uptime_s < BOOT_S
+    }
+}
+
 impl Snapshot {
     /// The problems of the cluster.
     pub fn health(&self) -> Health {
@@ -114,6 +125,7 @@ impl Snapshot {
                 node,
                 failure: seen.silent_since.map(|since| (clock::time(since), why())),
                 silence: self.silence(node),
+                is_booting: seen.is_booting(clock::now_ms()),
             }
         });
         health(&observation, &riccis.collect::<Vec<_>>(), &self.records, clock::time(clock::now_ms()))

@@ -12,8 +12,10 @@ use crate::http::layout::page::{Page, at, cluster_shell, go, render, snapshot};
 use crate::http::session::PostedForm;
 
 pub(in crate::http) async fn checks(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
+    app.refresh_health(&cluster).await?;
+    app.start_missing_checks(&cluster).await?;
     render(&ChecksPage {
-        verdict: VerdictPanel::new(&who, &cluster.name, &snapshot(&app, &cluster)),
+        verdict: VerdictPanel::new(&snapshot(&app, &cluster)),
         head: HeadPanel::new(&cluster.name, &snapshot(&app, &cluster), &who),
         panel: checks_panel(&app, &who, &cluster).await?,
         shell: cluster_shell(&app, who, &cluster, "checks", "head,verdict,checks").await?,
@@ -32,11 +34,12 @@ pub(in crate::http) async fn check(
 pub(in crate::http) async fn check_again(
     State(app): State<App>,
     cluster: Cluster,
-    PostedForm { who, .. }: PostedForm,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let text = match app.repeat_checks(&who, &cluster).await? {
-        true => "The nodes have checked again. The overview shows the result",
-        false => "The nodes are checking again. The overview will show the result",
+        true => "The nodes have checked again. This page shows the result",
+        false => "The nodes are checking again. This page will show the result",
     };
-    go(&app, &who, &at(&cluster, ""), "ok", text).await
+    let page = if fields.text("from") == "checks" { "/checks" } else { "" };
+    go(&app, &who, &at(&cluster, page), "ok", text).await
 }

@@ -12,5 +12,6 @@ pub(in crate::http) async fn checks_panel(
     who: &Principal,
     cluster: &Cluster,
 ) -> Result<ChecksPanel, PageError> {
-    Ok(ChecksPanel::new(&cluster.name, who, &app.checks(cluster).await?, clock::now_ms()))
+    let snapshot = app.watchers.snapshot_or_unknown(cluster);
+    Ok(ChecksPanel::new(&cluster.name, who, &snapshot, &app.checks(cluster).await?, clock::now_ms()))
 }

@@ -58,7 +58,7 @@ async fn list_page(
     let is_fencing_untested = first == Some(ProblemKind::FencingUntested);
     let is_risk = first.is_some_and(|kind| kind.can_be_accepted());
     Ok(DrillsPage {
-        verdict: VerdictPanel::new(&who, &cluster.name, &snapshot),
+        verdict: VerdictPanel::new(&snapshot),
         shell,
         head,
         root: at(cluster, ""),

@@ -76,7 +76,7 @@ pub(in crate::http) async fn what_if(
     };
     let status = snapshot.status.as_deref();
     render(&WhatIfPage {
-        verdict: VerdictPanel::new(&who, &cluster.name, &snapshot),
+        verdict: VerdictPanel::new(&snapshot),
         head: HeadPanel::new(&cluster.name, &snapshot, &who),
         nodes: status.map(|s| s.nodes.iter().map(|node| node.name.to_string()).collect()).unwrap_or_default(),
         services: status.map(|s| s.services.iter().map(|one| one.name.to_string()).collect()).unwrap_or_default(),

@@ -28,7 +28,7 @@ pub(in crate::http) async fn survival(
     let (mut shell, head) = frame(&app, who.clone(), &cluster, "survival").await?;
     shell.live.iter_mut().for_each(|panels| panels.push_str(",verdict"));
     render(&SurvivalPage {
-        verdict: VerdictPanel::new(&who, &cluster.name, &app.watchers.snapshot_or_unknown(&cluster)),
+        verdict: VerdictPanel::new(&app.watchers.snapshot_or_unknown(&cluster)),
         shell,
         head,
         root: at(&cluster, ""),

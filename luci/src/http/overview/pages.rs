@@ -1,7 +1,7 @@
 //! The overview page of a cluster: which service runs on which node, and why.
 
 use axum::extract::State;
-use backend::app::{App, Principal};
+use backend::app::{App, AppError, Principal};
 use backend::clock;
 use backend::repo::clusters::Cluster;
 use backend::repo::history::events::EventFilter;
@@ -34,7 +34,21 @@ pub(in crate::http) async fn overview(State(app): State<App>, who: Principal, cl
         events: events_panel(&app, &cluster, &EventFilter::default()).await?,
         is_disturbed,
         token_advice: advice.filter(|it| it.advised_token_ms.is_some()),
-        last_change: LastChange::new(&app.repo.latest_confs(cluster.id, VERSIONS).await?, clock::now_ms()),
+        last_change: last_change(&app, &cluster).await?,
         shell: cluster_shell(&app, who, &cluster, "overview", &panels).await?,
     })
+}
+
+async fn last_change(app: &App, cluster: &Cluster) -> Result<Option<LastChange>, AppError> {
+    let mut last = LastChange::new(&app.repo.latest_confs(cluster.id, VERSIONS).await?, clock::now_ms());
+    if let Some(change) = &mut last
+        && let Some(version) = change.undescribed
+        && let Some(before) = app.repo.conf(cluster.id, change.before).await?
+        && let Some(after) = app.repo.conf(cluster.id, version).await?
+        && let Some(before) = model::conf::load_view(&before.text)
+        && let Some(after) = model::conf::load_view(&after.text)
+    {
+        change.describe(&before, &after);
+    }
+    Ok(last)
 }

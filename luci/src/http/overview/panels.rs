@@ -58,7 +58,7 @@ pub(in crate::http) async fn head_panel(
     cluster: &Cluster,
     snapshot: &Snapshot,
 ) -> Result<HeadPanel, AppError> {
-    let head = HeadPanel::new(&cluster.name, snapshot, who);
+    let head = HeadPanel::new(&cluster.name, snapshot, who).with_verdict(snapshot);
     if head.first.is_none() {
         return Ok(head);
     }

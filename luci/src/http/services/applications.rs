@@ -17,7 +17,7 @@ use model::conf::services::service_files::is_within;
 use model::conf::types::Service;
 use model::ids::ServiceName;
 use model::sentence;
-use procedures::service_files::{FileChoice, NONE};
+use procedures::service_files::{FileChoice, NONE, PROPOSED};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -64,6 +64,9 @@ struct RouteParameters {
     folder: String,
     container: String,
     version: String,
+    from: String,
+    paths: String,
+    also: String,
 }
 
 fn subject(uri: &Uri, service: &str, folder: &str) -> Result<FormSubject, AppError> {
@@ -198,6 +201,17 @@ async fn show(
 ) -> Page {
     let mut page = page(&app, who, &cluster, subject(&uri, &path.service, &query.folder)?, None).await?;
     page.version = query.version;
+    // The button of a problem chooses the node and the paths.
+    let (proposed, further): (Vec<&str>, Vec<&str>) = query.paths.split(',').partition(|path| *path == PROPOSED);
+    for (_, is_ticked) in &mut page.paths {
+        *is_ticked |= !proposed.is_empty();
+    }
+    let given = [("from", query.from), ("paths", further.join(",")), ("also", query.also)];
+    for field in page.fields.iter_mut().chain(&mut page.more) {
+        if let Some((_, value)) = given.iter().find(|(name, value)| field.name == *name && !value.is_empty()) {
+            field.value.clone_from(value);
+        }
+    }
     render(&page)
 }
 

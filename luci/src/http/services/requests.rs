@@ -30,6 +30,7 @@ fn origin(cluster: &Cluster, fields: &Fields) -> Option<String> {
     Some(match fields.text("from") {
         "overview" => at(cluster, ""),
         "services" => at(cluster, "/services"),
+        "checks" => at(cluster, "/checks"),
         other => at(cluster, &format!("/failover-domains/{}", backend::url::part(other.strip_prefix("domain:")?))),
     })
 }

@@ -97,7 +97,7 @@ async fn page_with_a_qualified_yes_is_complete() {
     let (luci, fake) = (TestApp::new().await, Fake::new());
     Box::pin(furnish(&luci, &fake)).await;
     problems::qualified_yes(&fake, &[]);
-    let page = "/clusters/alpha/survival";
+    let page = "/clusters/alpha/checks";
     luci.login_again("admin").await.wait_for(page, "last-run").await;
     walk(&luci, "qualified", &[page.to_owned(), "/clusters/alpha".to_owned()]).await;
 }

@@ -39,8 +39,6 @@ pub(crate) async fn cluster_with(agent: &str) -> Stage {
         }
     });
     let mut stage = stage(fake, &["node1", "node2"]).await;
-    let page = stage.browser.get(PAGE).await;
-    assert!(page.body.contains("Not checked yet") && !page.body.contains("data-state=\"OK\""), "{}", page.text());
     let metrics = stage.browser.get("/metrics").await.body;
     assert!(metrics.contains("ha_check_problems{cluster=\"alpha\",check=\"disk\"} NaN"), "{metrics}");
     let page = "/clusters/alpha/add-fence-device";
@@ -75,6 +73,24 @@ async fn notices(stage: &Stage) -> Vec<Notice> {
     let mut notices = stage.luci.app.repo.recent_notices(99).await.expect("messages");
     notices.retain(|notice| notice.kind == NoticeKind::Check);
     notices
+}
+
+#[tokio::test]
+async fn opening_the_page_runs_the_checks_once_even_for_a_viewer() {
+    let mut stage = stage(Fake::new(), &["node1", "node2"]).await;
+    let mut viewer = stage.luci.login("vera", backend::repo::accounts::users::Role::Viewer).await;
+    stage.browser.wait_for("/clusters/alpha", "active on 2 of 2").await;
+    let conf = stage.conf("node1");
+    let first = viewer.get(PAGE).await.body;
+    // Without script, a link leads to the results.
+    assert!(first.contains("checks passed") || first.contains("without-script"), "{first}");
+    assert!(!first.contains("Not checked yet") && !first.contains("check-now"), "{first}");
+    viewer.wait_for(PAGE, "checks passed").await;
+    let cluster = stage.luci.app.cluster("alpha").await.expect("a cluster");
+    let schedule = async || format!("{:?}", stage.luci.app.checks(&cluster).await.expect("checks").schedule);
+    let before = schedule().await;
+    viewer.get(PAGE).await;
+    assert_eq!((schedule().await, stage.conf("node1")), (before, conf));
 }
 
 #[tokio::test]
@@ -116,6 +132,8 @@ async fn every_fault_is_found_and_told_once_and_so_is_its_end() {
         stage.done("/account", "/account/preferences", &[("language", language)]).await;
         let page = stage.browser.get(PAGE).await.body;
         let panel = page.split_once("panel-checks").expect("the results").1;
+        // The list also has the channel, which fails with a message of the system.
+        let panel = panel.replace("lang=\"en\">Connection refused", "");
         assert!(!panel.contains("lang=\"en\"") && !panel.contains("data-missing"), "{language}: {panel}");
     }
 
@@ -156,7 +174,7 @@ async fn node_that_cannot_be_checked_is_unknown_and_planned_work_is_silent() {
     stage.done("/clusters/alpha/availability", "/clusters/alpha/planned-work", &[("hours", "0")]).await;
     check(&mut stage).await;
     let told = notices(&stage).await;
-    assert!(told.len() == 1 && told[0].title.contains("is read-only"), "{told:#?}");
+    assert!(told.len() == 1 && told[0].text.contains("is read-only"), "{told:#?}");
     let missing = stage.browser.get("/api/v1/clusters/beta/checks").await;
     assert_eq!(missing.status, StatusCode::NOT_FOUND);
 }

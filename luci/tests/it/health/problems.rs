@@ -218,6 +218,36 @@ fn node_that_received_the_configuration_when_it_joined_counts_as_having_it() {
     }
 }
 
+#[test]
+fn node_is_booting_only_for_a_minute_and_if_it_joins_by_itself() {
+    let status = json!({
+        "cluster": "alpha", "at": 0, "local": 1, "phase": "member", "locked": false, "waits_for_fencing_of": [],
+        "quorum": { "quorate": true }, "services": [],
+        "nodes": [{ "id": 3, "name": "node3", "configured": true, "local": false, "online": true, "member": "absent" }],
+    });
+    let status: ClusterStatus = serde_json::from_value(status).expect("a status");
+    for (uptime_s, joins, is_booting) in [(20, true, true), (90, true, false), (20, false, false)] {
+        let daemon = json!({ "installed": true, "running": false, "enabled_at_boot": joins });
+        let report = json!({ "hostname": "node3", "boot_id": "b", "ricci_version": "", "uptime_s": uptime_s,
+                             "has_corosync_key": true, "corosync": daemon, "rgmanager": daemon });
+        let seen = NodeObservation {
+            paired: true,
+            report: serde_json::from_value(report).expect("a report"),
+            report_at: Some(backend::clock::now_ms()),
+            ..NodeObservation::default()
+        };
+        let snapshot = Snapshot {
+            status: Some(status.clone().into()),
+            status_at: None,
+            link: StreamState::Live { from: "node1".into() },
+            nodes: std::sync::Arc::new([("node3".into(), seen)].into()),
+            records: std::sync::Arc::default(),
+            revision: 0,
+        };
+        assert_eq!(snapshot.health().headline == "node3 is booting", is_booting, "{uptime_s} {joins}");
+    }
+}
+
 #[tokio::test]
 async fn failed_trial_is_one_verdict_everywhere_and_the_nodes_keep_its_acceptance() {
     let mut stage = healthy().await;
@@ -232,7 +262,8 @@ async fn failed_trial_is_one_verdict_everywhere_and_the_nodes_keep_its_acceptanc
     assert_eq!(problems(&mut stage, "node2 cannot take over web").await[0]["key"], key);
     for tab in ["checks", "survival", "what-if", "drills"] {
         let page = stage.browser.get(&format!("/clusters/alpha/{tab}")).await;
-        assert!(page.text().contains("a check on node2 failed") && !page.body.contains("<disk>"), "{}", page.text());
+        assert!(page.text().contains("Not ready node2 cannot take over web"), "{}", page.text());
+        assert!(page.text().contains("a check on node2 failed") == (tab == "checks") && !page.body.contains("<disk>"));
     }
     for review in ["maintenance", "nodes/node1/delete", "nodes/node1/fence-test", "services/web/rehearse"] {
         let page = stage.browser.get(&format!("/clusters/alpha/{review}")).await.text();

@@ -295,8 +295,8 @@ async fn silent_ricci_is_reported_once_and_stops_the_heartbeat_until_it_is_back(
     add(&mut stage, &[&pulse[..], &[("url", &monitor)]].concat()).await;
     let mut reporter = Reporter::default();
     for (hung, shown, title) in [
-        (true, "ricci/node2", "alpha: ricci on node2 is not responding"),
-        (false, "\"problems\":[]", "alpha: solved: ricci on node2 is not responding"),
+        (true, "ricci/node2", "alpha: luci cannot manage node2"),
+        (false, "\"problems\":[]", "alpha: solved: luci cannot manage node2"),
     ] {
         stage.fake.change(|world| world.nodes.get_mut("node2").expect("node2").ricci_fails = hung);
         problems(&mut stage, shown).await;
@@ -309,6 +309,43 @@ async fn silent_ricci_is_reported_once_and_stops_the_heartbeat_until_it_is_back(
         assert_eq!(beats.try_recv().is_ok(), !hung);
     }
     assert_eq!(app.repo.recent_notices(9).await.expect("messages").len(), 2, "none for the heartbeat");
+}
+
+#[tokio::test]
+async fn accepted_risk_is_not_reported_as_solved() {
+    let mut stage = healthy().await;
+    let app = stage.luci.app.clone();
+    let (hook, mut messages) = recorder("").await;
+    let hook = format!("http://{hook}/");
+    let ops = [("kind", "webhook"), ("name", "ops"), ("url", &hook), ("severity", "warning")];
+    stage.done("/notifications/1", "/notifications/1", &ops).await;
+    stage.add_service("web").await;
+    let trial = r#"{"is_predicted": true, "standbys": [
+        {"node": "node2", "at": 5, "fault": {"text": "a typo"}, "is_certain": true}]}"#;
+    stage.fake.change(|world| {
+        world.evidence.get_or_insert_default();
+        world.service_evidence = serde_json::from_str(trial).expect("evidence");
+    });
+    problems(&mut stage, "node2 cannot take over web").await;
+    let mut reporter = Reporter::default();
+    let mut report = async || {
+        for later in [0, HOLD_MS, 2 * HOLD_MS] {
+            reporter.pass(&app, backend::clock::now_ms() + later).await.expect("reported");
+        }
+        let message: Value = serde_json::from_str(&next(&mut messages).await.2).expect("JSON");
+        (message["title"].to_string(), message["text"].to_string())
+    };
+    let (title, text) = report().await;
+    assert!(title.contains("alpha: node2 cannot take over web") && text.contains("Cause: a typo"), "{title} {text}");
+
+    let risks = "/clusters/alpha/risks";
+    let until = backend::clock::date_text(backend::clock::now_ms());
+    stage.done(risks, risks, &[("key", "failover/service:web/node2"), ("reason", "later"), ("until", &until)]).await;
+    problems(&mut stage, "\"problems\":[]").await;
+    let (title, text) = report().await;
+    assert!(title.contains("alpha: risk accepted: node2 cannot take over web"), "{title}");
+    assert!(text.contains("Accepted by anna until 20") && !text.contains("solved"), "{text}");
+    assert_eq!(app.repo.recent_notices(9).await.expect("messages").len(), 2);
 }
 
 #[tokio::test]

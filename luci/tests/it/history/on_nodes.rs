@@ -191,7 +191,9 @@ async fn problem_and_its_end_are_reported_once_by_two_lucis() {
     for (stage, _) in &mut lucis {
         add_webhook(stage, "shared", &shared).await;
     }
-    for (fails, title) in [(true, "alpha: ricci on node2"), (false, "alpha: solved: ricci on node2")] {
+    for (fails, title) in
+        [(true, "alpha: luci cannot manage node2"), (false, "alpha: solved: luci cannot manage node2")]
+    {
         lucis[0].0.fake.change(|world| world.nodes.get_mut("node2").expect("node2").ricci_fails = fails);
         for (stage, _) in &lucis {
             let cluster = stage.luci.app.cluster("alpha").await.expect("a cluster");

@@ -1,6 +1,6 @@
 //! What the overview says in each situation of a cluster. `situations/` has its whole first screen in English and
 //! Chinese; `UPDATE_EXPECT=1` rewrites it. Read the difference as the administrator on call would. With
-//! `SCREENSHOTS=1`, pictures go to `target/screenshots/situations`.
+//! `SCREENSHOTS=1`, pictures go to `target/screenshots/situations`; `SCREENSHOTS=html` saves only the pages.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -15,18 +15,22 @@ use backend::repo::health::drills::{DrillReport, DrillTarget};
 use backend::repo::history::availability::{Changes, TrackedPeriod};
 use backend::repo::tasks::{StepState, Task, TaskKind, TaskState};
 use expect_test::expect_file;
+use management::wire::service_files::source_command;
 use model::ids::{ServiceName, Time};
 use model::rhel6_text::ServiceState;
+use model::sentence;
 use model::sentence::Text;
 use model::status::{
-    AddressReason, ClientCheckState, ClusterEvidence, ClusterStatus, Command, CopyRole, DatabaseReason, FactKind,
-    FactSeverity, Failure, FenceAttempt, FenceConfirmationKind, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict,
-    FencingStatus, FencingStep, Protection, Reaction, Reason, RequestStatus, ServiceEvidence, ServiceStatus, Subject,
-    WatchdogStatus,
+    AddressReason, Alarm, AlarmKind, AlarmTopic, CheckCode, CheckResult, ClientCheckState, ClusterEvidence,
+    ClusterStatus, Command, CopyRole, DatabaseReason, FactKind, FactSeverity, Failure, FenceAttempt,
+    FenceConfirmationKind, FenceDeviceRun, FenceOutcome, FenceProof, FenceVerdict, FencingStatus, FencingStep,
+    FileSource, Protection, Reaction, Reason, RequestStatus, ServiceEvidence, ServiceStatus, Subject, WatchdogStatus,
+    with_full_output,
 };
 use model::survival::{Fault, WeakPoint, WeakPointCause};
 use procedures::clusters::maintenance;
 use procedures::{Plan, drills, fence_tests};
+use serde_json::json;
 
 use crate::fake::{Fake, StatusEdit, World, now};
 use crate::health::survival;
@@ -37,6 +41,7 @@ use crate::support::scene;
 use crate::support::window::{Viewport, Window, save_page};
 
 const HERE: &str = "/clusters/alpha";
+const READY: &str = "/clusters/alpha/checks";
 const DAY_MS: i64 = 24 * 3_600_000;
 /// With `UPDATE_EXPECT`, a screen counts as final when it has not changed for this long.
 const SETTLED: Duration = Duration::from_secs(8);
@@ -93,6 +98,8 @@ struct Situation {
     cluster: ClusterId,
     /// The moment of the situation.
     now: Time,
+    /// Its file also has the page "Is it ready?".
+    has_readiness: bool,
 }
 
 impl Situation {
@@ -108,7 +115,62 @@ impl Situation {
                 node.watchdog = node.online.then(|| watchdog(None));
             }
         });
+        situation.pass_checks();
         situation
+    }
+
+    /// The fence devices answer, and node3 can start every service that runs.
+    fn pass_checks(&self) {
+        let at = self.ago(30);
+        self.edit(move |status| {
+            let answer = |id: u32| {
+                json!({ "node": format!("node{id}"), "method": "power", "devices": format!("bmc{id}"),
+                        "state": "answered", "by": "node3" })
+            };
+            let fencing = serde_json::from_value((1..=3).map(answer).collect()).expect("evidence");
+            status.evidence.get_or_insert_default().fencing = fencing;
+            let evidence =
+                json!({ "is_predicted": true, "standbys": [{ "node": "node3", "at": at, "is_certain": false }] });
+            for service in status.services.iter_mut().filter(|service| service.is_served()) {
+                service.evidence = serde_json::from_value(evidence.clone()).expect("evidence");
+            }
+        });
+    }
+
+    /// nginx or Postfix on this node rejects a file that differs from the owner's. The node proposes `proposed`.
+    fn break_settings(&self, service: &'static str, node: &'static str, proposed: &'static str, message: &'static str) {
+        let since = self.ago(135);
+        self.edit(move |status| {
+            let name = ServiceName::parse(service);
+            let own = status.services.iter_mut().find(|it| it.name == name).expect("a service");
+            let owner = own.owner.clone().expect("an owner");
+            let cause = with_full_output(message, &format!("cat /run/cluster/output/{service}.test"));
+            let program = if service == "web" { "nginx" } else { "postfix" };
+            let text = sentence!("{program} rejects its configuration: {cause}", program, cause);
+            let check =
+                CheckResult { is_certain: true, ..CheckResult::new(CheckCode::Configuration, &node.into(), text) };
+            let trial =
+                json!({ "node": node, "at": since, "fault": check.text, "is_certain": true, "checks": [check] });
+            own.evidence =
+                serde_json::from_value(json!({ "is_predicted": true, "standbys": [trial] })).expect("evidence");
+            let files = format!("/etc/{program}");
+            let cause = sentence!(
+                "The files of {name} were changed on both {owner} and {node}: {files}",
+                name = service,
+                owner,
+                node,
+                files
+            );
+            let source = FileSource::of(&proposed.into());
+            let remedy = sentence!("Remove the cause.").with_command(sentence!("Run:"), source_command(&name, &source));
+            let alarm = Alarm::new(AlarmKind::Files, cause, remedy, since).about(AlarmTopic::Files { source });
+            let alarms = &mut status.nodes.iter_mut().find(|it| it.name.as_str() == node).expect("a node").alarms;
+            alarms.push(Alarm { service: Some(name), ..alarm });
+        });
+    }
+
+    fn with_readiness(self) -> Self {
+        Self { has_readiness: true, ..self }
     }
 
     /// No fence methods, and only `web`, which needs none.
@@ -149,7 +211,7 @@ impl Situation {
         let browser = luci.login("admin", Role::Administrator).await;
         let text = conf(fencing, services);
         let cluster = add_fake_cluster(&luci.app, luci.dir.path(), &fake, "alpha", &text).await.expect("a cluster");
-        let mut situation = Self { luci, fake, browser, cluster, now: now() };
+        let mut situation = Self { luci, fake, browser, cluster, now: now(), has_readiness: false };
         let names: Vec<String> = situation.fake.change(|world| {
             world.proven.clear();
             world.services.keys().cloned().collect()
@@ -169,6 +231,9 @@ impl Situation {
         let followed = names.into_iter().map(|name| row(name, None)).chain([row(String::new(), Some(at))]).collect();
         let app = &situation.luci.app;
         app.repo.change_downtimes(cluster, &Changes { followed, ..Changes::default() }).await.expect("stored");
+        // The readiness checks have just passed.
+        app.repo.schedule_check(cluster, at + DAY_MS).await.expect("stored");
+        app.repo.end_check(cluster, &[], &[], at, Some(at + DAY_MS)).await.expect("stored");
         app.watchers.start(cluster).await.expect("watched");
         // The timeouts of this configuration give a later failure its time.
         situation.browser.wait_for("/clusters/alpha/configure/text", "config_version").await;
@@ -372,16 +437,19 @@ impl Situation {
             .add_drill(&health::drills::Drill {
                 id: "task-1".into(),
                 result: health::drills::DrillResult::Running,
+
                 ..survival::sample(self.cluster)
             })
             .await
             .expect("stored");
+        let caused = "UPDATE drills SET caused_at = (SELECT at + 352000 FROM tasks)";
+        self.luci.execute(caused).await.expect("updated");
         self.event(seconds_ago, "", FactKind::RequestAccepted, "Request fence by admin via luci was accepted");
         self.take_node1(seconds_ago, |_| ());
     }
 
-    async fn screen(&mut self, language: Language) -> (FirstScreen, String) {
-        let html = self.browser.get_in(HERE, language).await.body;
+    async fn screen(&mut self, page: &str, language: Language) -> (FirstScreen, String) {
+        let html = self.browser.get_in(page, language).await.body;
         (FirstScreen::new(&html, language, backend::clock::ms(self.now)), html)
     }
 
@@ -392,8 +460,13 @@ impl Situation {
         let (begun, mut changed, mut last) = (Instant::now(), Instant::now(), String::new());
         let (english, chinese, html) = loop {
             let ((english, html), (chinese, _)) =
-                (self.screen(Language::English).await, self.screen(Language::Simplified).await);
-            let text = format!("{}\n----------------\n\n{}", english.transcript(), chinese.transcript());
+                (self.screen(HERE, Language::English).await, self.screen(HERE, Language::Simplified).await);
+            let mut parts = vec![english.transcript(), chinese.transcript()];
+            if self.has_readiness {
+                parts.push(self.screen(READY, Language::English).await.0.transcript());
+                parts.push(self.screen(READY, Language::Simplified).await.0.transcript());
+            }
+            let text = parts.join("\n----------------\n\n");
             if text != last {
                 (changed, last) = (Instant::now(), text);
             }
@@ -403,12 +476,16 @@ impl Situation {
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         };
-        self.photograph(name, &html).await;
+        self.photograph(name).await;
         expect_file![path].assert_eq(&last);
         let is_running = self.fake.change(|world: &mut World| world.nodes["node2"].running);
         assert_eq!(english.faults(is_running.then(|| self.fake.status("node2")).as_ref()), [""; 0], "{last}");
         assert_eq!(chinese.untranslated(), [""; 0]);
-        for address in english.buttons() {
+        let (ready, _) = self.screen(READY, Language::English).await;
+        assert!(english.verdict().is_none_or(|verdict| Some(verdict) == ready.verdict()), "one answer");
+        let open_chart = html.split_once("incident-card bad").and_then(|(_, rest)| rest.split("</article>").next());
+        assert!(!open_chart.is_some_and(|chart| chart.contains("\"ticks\"")), "times that do not move");
+        for address in english.buttons().into_iter().chain(ready.buttons()) {
             let page = self.browser.get(&address.replace("&#38;", "&")).await;
             assert_eq!(page.status, StatusCode::OK, "{address}: {}", page.text());
         }
@@ -417,18 +494,25 @@ impl Situation {
         }
     }
 
-    async fn photograph(&self, name: &str, html: &str) {
-        if std::env::var_os("SCREENSHOTS").is_none() {
+    async fn photograph(&mut self, name: &str) {
+        let Some(wanted) = std::env::var_os("SCREENSHOTS") else { return };
+        let album = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/screenshots/situations"));
+        let pages = [(HERE, name.to_owned()), (READY, format!("{name}-ready"))];
+        for (page, name) in &pages {
+            save_page(&album.join(format!("{name}.html")), &self.screen(page, Language::English).await.1);
+            save_page(&album.join(format!("{name}-zh.html")), &self.screen(page, Language::Simplified).await.1);
+        }
+        if wanted == "html" {
             return;
         }
-        let album = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/screenshots/situations"));
-        save_page(&album.join(format!("{name}.html")), html);
         let (base, window) = (scene::serve(&self.luci).await, Window::open().await);
         scene::log_in(&window, &base).await;
-        window.visit(&format!("{base}{HERE}")).await;
-        for width in [1440, 390] {
-            window.look(Viewport { width, dark: false }).await;
-            window.picture(&album.join(format!("{name}-{width}.png"))).await;
+        for (page, name) in &pages {
+            window.visit(&format!("{base}{page}")).await;
+            for width in [1440, 390] {
+                window.look(Viewport { width, dark: false }).await;
+                window.picture(&album.join(format!("{name}-{width}.png"))).await;
+            }
         }
         window.driver.quit().await.expect("the window closes");
     }
@@ -451,12 +535,79 @@ async fn fencing_is_untested() {
         (Fault::PlugPulled { node: "node1".into() }, WeakPointCause::FencingFails { node: "node1".into() });
     let services = ON_NODE1.map(ServiceName::parse).into();
     situation.fake.change(|world| world.weak_points.push(WeakPoint { failure, services, cause }));
-    situation.is("fencing_is_untested").await;
+    situation.pass_checks();
+    situation.with_readiness().is("fencing_is_untested").await;
+}
+
+#[tokio::test]
+async fn two_nodes_reject_their_files_and_fencing_is_untested() {
+    let situation = Situation::new(Fencing::Boards, SERVICES).await;
+    situation.pass_checks();
+    situation.break_settings(
+        "mail",
+        "node1",
+        "node2",
+        "fatal: /etc/postfix/main.cf, line 12: missing '=' after attribute name",
+    );
+    situation.break_settings("web", "node2", "node2", "unknown directive \"lisen\" in /etc/nginx/conf.d/shop.conf:1");
+    let point = WeakPoint {
+        failure: Fault::Node { node: "node1".into() },
+        services: vec!["service:web".into()],
+        cause: WeakPointCause::NoOtherNode { domain: None },
+    };
+    situation.fake.change(|world| world.weak_points.push(point));
+    situation.with_readiness().is("two_nodes_reject_their_files_and_fencing_is_untested").await;
+}
+
+#[tokio::test]
+async fn risk_is_accepted() {
+    let situation = Situation::protected().await;
+    let point = WeakPoint {
+        failure: Fault::Node { node: "node1".into() },
+        services: vec!["service:web".into()],
+        cause: WeakPointCause::NoOtherNode { domain: None },
+    };
+    situation.fake.change(|world| world.weak_points.push(point.clone()));
+    situation.edit_web(move |web| web.evidence.as_mut().expect("evidence").weak_point = Some(point.clone()));
+    let risk = json!([{ "key": "weak-point/no-other-node", "by": "anna", "reason": "licence", "until": now().plus_ms(600_000) }]);
+    situation.edit(move |status| {
+        status.evidence.get_or_insert_default().accepted = serde_json::from_value(risk.clone()).expect("a risk");
+    });
+    situation.with_readiness().is("risk_is_accepted").await;
+}
+
+#[tokio::test]
+async fn only_a_pulled_plug_is_not_covered() {
+    let situation = Situation::protected().await;
+    let failure = Fault::PlugPulled { node: "node1".into() };
+    let cause = WeakPointCause::FencingFails { node: "node1".into() };
+    let point = WeakPoint { failure: failure.clone(), services: vec!["service:web".into()], cause };
+    situation.fake.change(|world| world.weak_points.push(point));
+    situation.edit_web(move |web| web.evidence.as_mut().expect("evidence").exceptions = vec![failure.clone()]);
+    situation.with_readiness().is("only_a_pulled_plug_is_not_covered").await;
+}
+
+#[tokio::test]
+async fn node_has_the_address_of_another_nodes_service() {
+    let situation = Situation::protected().await;
+    let cause = sentence!(
+        "{node} has the address {address}, but its service {name} runs on {owner}",
+        node = "node2",
+        address = "10.0.0.80",
+        name = "web",
+        owner = "node1"
+    );
+    let remedy = sentence!("Remove the address, unless the node itself needs it.")
+        .with_command(sentence!("Run on {host}:", host = "node2"), "ip address del 10.0.0.80/24 dev eth0");
+    let alarm = Alarm::new(AlarmKind::DuplicateAddress, cause, remedy, situation.ago(50));
+    let alarm = Alarm { service: Some("service:web".into()), ..alarm };
+    situation.edit(move |status| status.nodes[1].alarms.push(alarm.clone()));
+    situation.is("node_has_the_address_of_another_nodes_service").await;
 }
 
 #[tokio::test]
 async fn healthy() {
-    Situation::protected().await.is("healthy").await;
+    Situation::protected().await.with_readiness().is("healthy").await;
 }
 
 #[tokio::test]

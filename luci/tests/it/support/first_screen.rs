@@ -8,6 +8,8 @@ use model::status::{ClusterStatus, Membership};
 
 /// The parts above the first scroll, in their order.
 const PANELS: [&str; 4] = ["panel-head", "panel-trouble", "panel-tiles", "panel-matrix"];
+/// The same for "Is it ready?".
+const READINESS_PANELS: [&str; 2] = ["panel-verdict", "panel-checks"];
 /// Classes that a wide window shows only to screen readers or under the pointer, and the load of the nodes.
 const UNSEEN: [&str; 5] = ["hidden", "offer", "drain", "owner", "meters"];
 
@@ -109,13 +111,23 @@ impl FirstScreen {
         self.page.all(&|one| one.attribute("id") == Some(id)).pop()
     }
 
+    fn panels(&self) -> impl Iterator<Item = &Element> {
+        let ids = if self.panel(READINESS_PANELS[0]).is_some() { &READINESS_PANELS[..] } else { &PANELS };
+        ids.iter().filter_map(|id| self.panel(id))
+    }
+
+    /// The answer to "Is it ready?".
+    pub(crate) fn verdict(&self) -> Option<String> {
+        self.all(&|one| one.is_marked("verdict")).first().map(|one| one.text())
+    }
+
     fn all(&self, wanted: &dyn Fn(&Element) -> bool) -> Vec<&Element> {
-        PANELS.iter().filter_map(|id| self.panel(id)).flat_map(|panel| panel.all(wanted)).collect()
+        self.panels().flat_map(|panel| panel.all(wanted)).collect()
     }
 
     /// One line for each paragraph, step, tile and row. Buttons are in brackets, and `#` stands for what varies.
     pub(crate) fn transcript(&self) -> String {
-        let panels = PANELS.iter().filter_map(|id| self.panel(id)).map(|panel| {
+        let panels = self.panels().map(|panel| {
             let text = self.say(panel).replace("&#39;", "'").replace("&quot;", "\"").replace("&#34;", "\"");
             let lines = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
             let lines = lines.map(|line| line.trim_end_matches([' ', '|', '·']).to_owned());
@@ -135,7 +147,8 @@ impl FirstScreen {
             return inner.replace(&shown, &age.translated(self.language).unwrap_or_else(|| age.to_string()));
         }
         let varies = element.is_marked("countdown") || element.is_marked("age");
-        let inner = if varies || (element.tag == "small" && inner.contains(" UTC")) { masked(&inner) } else { inner };
+        let has_time = [" UTC", " ago)", "前)"].iter().any(|mark| inner.contains(mark));
+        let inner = if varies || (element.tag == "small" && has_time) { masked(&inner) } else { inner };
         match element.tag.as_str() {
             _ if inner.trim().is_empty() && !matches!(element.tag.as_str(), "td" | "th") => inner,
             _ if element.tag == "button" || element.tag == "summary" || element.has("button") => {
@@ -183,6 +196,8 @@ impl FirstScreen {
                     .any(|one| ["loss", "is off", "Discard", "Accept"].iter().any(|words| one.text().contains(words))),
             ),
             ("no output of agents", !["ERROR", "Failed:", "[emerg]"].iter().any(|mark| text.contains(mark))),
+            ("commands are folded", !["ccs -", "clusvcadm", "systemctl", "cat /"].iter().any(|it| text.contains(it))),
+            ("a healthy page is calm", !head.has("ok") || count(&|one| one.has("warn") || one.has("bad")) == 0),
             ("risks wait during an outage", !is_outage || !(text.contains("untested") || text.contains("Accept risk"))),
         ];
         rules.extend(status.map(|status| self.rules_of_status(&text, status)).unwrap_or_default());

@@ -1,4 +1,4 @@
-//! The page with the results of a cluster's checks.
+//! The first tab of "Is it ready?": what to do next, the answers for each service, and the readiness checks.
 
 use askama::Template;
 use backend::app::Principal;
@@ -6,12 +6,16 @@ use backend::app::health::checks::{Checks, State};
 use backend::language::filters;
 use backend::repo::accounts::users::Role;
 use backend::repo::health::checks::{KEPT_DAYS, StoredFinding};
-use management::health::checks::Check;
+use backend::watcher::Snapshot;
+use management::health::checks::{Check, Severity};
+use management::health::{Problem, Remedy};
 use model::sentence::Text;
+use model::status::TextParts;
 
 use super::readiness;
 use crate::components::badge::{Badge, Kind, UNKNOWN};
 use crate::layout::header::HeadPanel;
+use crate::layout::problems::{ProblemView, one_per_service};
 use crate::{Shell, time};
 
 /// Maximum number of resolved problems shown.
@@ -52,7 +56,7 @@ impl From<&StoredFinding> for FindingLine {
     fn from(stored: &StoredFinding) -> Self {
         Self {
             text: stored.finding.text.clone(),
-            remedy: stored.finding.remedy.clone(),
+            remedy: TextParts::of(&stored.finding.remedy).prose,
             since: time(stored.since_at),
             until: stored.ended_at.map(time).unwrap_or_default(),
         }
@@ -80,13 +84,37 @@ pub struct ChecksPanel {
     /// `None`: never.
     pub checked: Option<String>,
     pub next: Option<String>,
+    pub problems: Vec<ProblemView>,
+    /// What could not be checked.
+    pub gaps: Vec<FindingLine>,
+    pub answers: readiness::AnswersTable,
+    /// Empty without current results.
     pub checks: Vec<CheckLine>,
+    pub passed: usize,
     pub solved: Vec<FindingLine>,
     pub kept_days: i64,
 }
 
 impl ChecksPanel {
-    pub fn new(cluster: &str, who: &Principal, checks: &Checks, now: i64) -> Self {
+    pub fn new(cluster: &str, who: &Principal, snapshot: &Snapshot, checks: &Checks, now: i64) -> Self {
+        let health = snapshot.health();
+        let open = one_per_service(health.problems.iter().filter(|problem| !problem.planned));
+        let view = |problem: &Problem| {
+            let mut problem = problem.clone();
+            problem.remedies.retain(|remedy| *remedy != Remedy::ShowChecks);
+            let mut view = ProblemView::new(cluster, problem, snapshot, who).with_related(&health);
+            view.remedies.iter_mut().for_each(|remedy| remedy.return_to("checks"));
+            view
+        };
+        let has_results = checks.have_results(now);
+        let present = Check::ALL.into_iter().filter(|_| has_results).flat_map(|check| checks.present(check));
+        let mut gaps: Vec<FindingLine> = Vec::new();
+        for gap in present.filter(|one| one.finding.severity == Severity::Unknown) {
+            // A node that does not respond is missing in every check.
+            if gaps.iter().all(|known| known.text != gap.finding.text) {
+                gaps.push(gap.into());
+            }
+        }
         let line = |check: Check| {
             let (name, meaning) = words(check);
             CheckLine {
@@ -108,7 +136,11 @@ impl ChecksPanel {
             running,
             checked: schedule.and_then(|schedule| schedule.ended_at).map(time),
             next: schedule.filter(|_| !running).map(|schedule| time(schedule.due_at)),
-            checks: Check::ALL.into_iter().map(line).collect(),
+            problems: open.map(view).collect(),
+            gaps,
+            answers: readiness::AnswersTable::new(who, cluster, &health, snapshot.live()),
+            checks: Check::ALL.into_iter().filter(|_| has_results).map(line).collect(),
+            passed: Check::ALL.into_iter().filter(|check| checks.state(*check, now) == State::Ok).count(),
             solved: solved.into_iter().take(SOLVED_MAX).map(FindingLine::from).collect(),
             kept_days: KEPT_DAYS,
         }

@@ -66,7 +66,8 @@ pub struct PartView {
 pub struct LegendLine {
     pub word: &'static str,
     pub class: &'static str,
-    pub took: Text,
+    /// `None` while such a part lasts.
+    pub took: Option<Text>,
 }
 
 /// The states of one node or service during an incident.
@@ -138,7 +139,8 @@ impl IncidentView {
             lanes: lanes(incident, now),
             period: (incident.from, incident.until),
             logs: None,
-            axis: axis(duration_ms(incident, now)),
+            // The chart is not redrawn every second, so its times would fall behind the clock of the headline.
+            axis: if incident.until.is_some() { axis(duration_ms(incident, now)) } else { Vec::new() },
         }
     }
 
@@ -155,10 +157,11 @@ impl IncidentView {
                 None => kinds.push((part, part.took_ms)),
             }
         }
+        let running = self.parts.last().filter(|_| self.ongoing).map(|part| part.word);
         let line = |(part, took_ms): (&PartView, i64)| LegendLine {
             word: part.word,
             class: part.class,
-            took: seconds(took_ms),
+            took: (Some(part.word) != running).then(|| seconds(took_ms)),
         };
         kinds.into_iter().map(line).collect()
     }
@@ -172,6 +175,10 @@ fn what_failed(incident: &Incident) -> Text {
     let name = names.join(", ");
     match incident.outages.first() {
         _ if nodes.len() < incident.losses.len() => sentence!("The cluster lost quorum"),
+        Some(outage) if incident.is_drill && nodes.is_empty() => {
+            sentence!("Drill of {name}", name = bare(&outage.service))
+        }
+        _ if incident.is_drill => sentence!("Drill of {name}", name),
         Some(outage) if nodes.is_empty() => sentence!("{name} failed", name = bare(&outage.service)),
         _ if nodes.iter().all(|loss| loss.requested) => sentence!("Requested fencing of {name}", name),
         _ if nodes.iter().all(|loss| loss.ended_by == Phase::Fenced) => sentence!("{name} failed", name),

@@ -74,6 +74,8 @@ pub struct HeadPanel {
     /// Whether that problem is a risk and no failure; only the overview shows it then.
     pub is_latent: bool,
     pub steps: Vec<Step>,
+    /// The answer to "Is it ready?", on the overview of a cluster that is not disturbed.
+    pub verdict: Option<&'static str>,
     /// Number of accepted risks.
     pub accepted: usize,
     /// Number of risks that wait for the end of a failure.
@@ -106,7 +108,12 @@ impl HeadPanel {
                 StreamState::Live { from } => Some(from.to_string()),
                 StreamState::NotRunning { .. } | StreamState::Lost { .. } => None,
             },
-            first: leading.map(|problem| ProblemView::new(cluster, problem.clone(), snapshot, who).with_related(&all)),
+            first: leading.cloned().map(|mut problem| {
+                // The header has this button whatever its headline is.
+                problem.remedies.retain(|remedy| *remedy != health::Remedy::Unlock);
+                ProblemView::new(cluster, problem, snapshot, who).with_related(&all)
+            }),
+            verdict: None,
             work: work.map(|work| (work.next.clone(), page(work))),
             age: leading.map_or(work.map(|work| Age::since(work.since)), age_of),
             is_latent: leading.is_some_and(|problem| problem.kind.can_be_accepted()),
@@ -119,6 +126,13 @@ impl HeadPanel {
             can_maintain: administrator && all.work.is_none() && view(snapshot).failure().is_none(),
             csrf: who.csrf().to_owned(),
         }
+    }
+
+    #[must_use]
+    pub fn with_verdict(mut self, snapshot: &Snapshot) -> Self {
+        let health = snapshot.health();
+        self.verdict = (!health.is_disturbed()).then(|| health.answer(snapshot.live()).verdict.word());
+        self
     }
 
     /// Adds the steps of a recovery, for the overview. `events` are sorted newest first.

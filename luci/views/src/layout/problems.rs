@@ -1,32 +1,52 @@
 //! The problems of a cluster, with buttons to resolve them.
 
+use std::collections::BTreeSet;
+
 use backend::app::Principal;
 use backend::watcher::Snapshot;
 use management::health::{Health, Problem, ProblemKind, Severity};
 use model::ids::ServiceName;
 use model::sentence;
 use model::sentence::{Sentence, Text, Value};
+use model::status::{AdvisedCommand, TextParts};
 
-use super::remedies::{Remedy, buttons, lacks_all_fencing};
+use super::remedies::{Remedy, buttons};
 use crate::components::age::Age;
 
-/// A problem with its remedies.
+/// A longer cause is cut off after two lines, and repeated in the fold.
+const CAUSE_LETTERS_MAX: usize = 160;
+
+/// A problem in its one shape: title, cause, remedy, and a fold with the rest. `overview/remedies.html` draws it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProblemView {
     pub problem: Problem,
     pub class: &'static str,
-    pub text: Text,
-    /// The cause, what happens next and what to do, as far as they are known.
-    pub detail: Text,
+    pub cause: Option<Text>,
+    /// What to do, or else what happens next.
+    pub advice: Option<Text>,
     pub age: Option<Age>,
     pub remedies: Vec<Remedy>,
-    /// The other failed checks of its service.
+    /// The other nodes that cannot take over its service.
     pub related: Vec<Text>,
+    /// Folded: what happens next, and the other findings about its service.
+    pub notes: Vec<Text>,
+    /// Folded.
+    pub commands: Vec<AdvisedCommand>,
 }
 
-/// The service, if this is a failed check of one of its nodes. Such problems share a banner.
+/// The service, if this is a failed check of one of its nodes. Such problems are shown as one.
 pub(crate) fn checked_service(problem: &Problem) -> Option<&ServiceName> {
     problem.services.first().filter(|_| problem.kind == ProblemKind::Failover)
+}
+
+/// The gravest problem of each service stands for its other failed checks.
+pub(crate) fn one_per_service<'a>(problems: impl Iterator<Item = &'a Problem>) -> impl Iterator<Item = &'a Problem> {
+    let mut checked = BTreeSet::new();
+    problems.filter(move |&problem| checked_service(problem).is_none_or(|service| checked.insert(service)))
+}
+
+fn cause_of(problem: &Problem) -> Option<TextParts> {
+    problem.reason(problem.plain_cause()).as_ref().map(TextParts::of)
 }
 
 impl ProblemView {
@@ -40,37 +60,81 @@ impl ProblemView {
     }
 
     pub fn new(cluster: &str, problem: Problem, snapshot: &Snapshot, who: &Principal) -> Self {
-        let remedies = buttons(cluster, &problem, snapshot, who);
-        let is_new = lacks_all_fencing(&problem, snapshot);
         let about_fencing =
             problem.advice.as_ref().and_then(Text::sentence).filter(|_| problem.kind == ProblemKind::NodeFailed);
         let advice = about_fencing.cloned().map(beside_button).or_else(|| problem.advice.clone());
-        let details = [problem.plain_cause(), problem.next.as_ref(), advice.as_ref().filter(|_| !is_new)]
-            .into_iter()
-            .flatten()
-            .cloned();
+        let mut commands = Vec::new();
+        let mut prose = |parts: TextParts| {
+            commands.extend(parts.commands);
+            parts.prose
+        };
+        let cause = cause_of(&problem).map(&mut prose);
+        let advice = advice.as_ref().map(TextParts::of).map(&mut prose);
+        let next = problem.next.as_ref().map(TextParts::of).map(&mut prose);
+
+        let mut notes = Vec::from_iter(cause.clone().filter(is_long));
+        let advice = match (next, advice) {
+            (Some(next), Some(advice)) if cause.is_none() => Some(followed_by(next, advice)),
+            (next, Some(advice)) => {
+                notes.extend(next);
+                Some(advice)
+            }
+            (next, None) => next,
+        };
         Self {
             class: if problem.severity == Severity::Error { "bad" } else { "warn" },
-            text: problem.summary.clone(),
-            detail: details.reduce(followed_by).unwrap_or_default(),
+            cause,
+            advice,
             age: age_of(&problem),
-            remedies,
+            remedies: buttons(cluster, &problem, snapshot, who),
             related: Vec::new(),
+            notes,
+            commands,
             problem,
         }
     }
 
     pub(crate) fn with_related(mut self, health: &Health) -> Self {
-        let (own, Some(service)) = (&self.problem, checked_service(&self.problem)) else { return self };
-        let line = |Problem { summary, cause, .. }: &Problem| match cause {
-            Some(_) if *cause == own.cause => Text::from(sentence!("{summary}, for the same reason", summary)),
-            Some(cause) => sentence!("{failure}: {cause}", failure = summary, cause).into(),
-            None => summary.clone(),
-        };
-        let others = health.problems.iter().filter(|it| checked_service(it) == Some(service) && it.key != own.key);
-        self.related = others.map(line).collect();
+        let Some(service) = checked_service(&self.problem) else { return self };
+        let others = health.problems.iter().filter(|it| checked_service(it) == Some(service));
+        for other in others.filter(|it| it.key != self.problem.key) {
+            let summary = &other.summary;
+            let line = match other.cause.as_ref().map(TextParts::of) {
+                Some(_) if other.cause == self.problem.cause => {
+                    sentence!("{summary}, for the same reason", summary).into()
+                }
+                Some(cause) => sentence!("{failure}: {cause}", failure = summary, cause = cause.prose).into(),
+                None => summary.clone(),
+            };
+            if !other.is_difference && other.nodes != self.problem.nodes {
+                self.related.push(summary.clone());
+            }
+            self.notes.push(line);
+        }
         self
     }
+
+    pub fn has_long_cause(&self) -> bool {
+        self.cause.as_ref().is_some_and(is_long)
+    }
+
+    pub fn output(&self) -> Option<&str> {
+        self.problem.agent.as_ref().map(|agent| agent.output.as_str()).filter(|output| !output.is_empty())
+    }
+
+    /// The caption of the fold; `None` if there is nothing to fold.
+    pub fn fold(&self) -> Option<&'static str> {
+        match (self.notes.is_empty() && self.output().is_none(), self.commands.len()) {
+            (true, 0) => None,
+            (true, 1) => Some("Command"),
+            (true, _) => Some("Commands"),
+            (false, _) => Some("Details"),
+        }
+    }
+}
+
+fn is_long(cause: &Text) -> bool {
+    cause.chars().count() > CAUSE_LETTERS_MAX
 }
 
 /// The class that gives a cause a capital letter. Many causes begin with a name, which must keep its case.

@@ -22,9 +22,28 @@ pub struct Remedy {
     pub form: Option<Vec<(&'static str, String)>>,
     /// It can lose data, or leaves the problem as it is. Such a button is never the primary one.
     pub is_last_resort: bool,
+    /// It does not mend the problem, and steps back behind the button that does.
+    pub is_quiet: bool,
 }
 
 impl Remedy {
+    /// Has a form that would end on the overview return to another page.
+    pub(crate) fn return_to(&mut self, page: &str) {
+        if let Some(fields) = &mut self.form {
+            fields.retain(|(name, _)| *name != "from");
+            fields.push(("from", page.to_owned()));
+        }
+    }
+
+    /// The class of its button.
+    pub fn look(&self, is_leading: bool) -> &'static str {
+        match (self.is_quiet, is_leading && !self.is_last_resort) {
+            (true, _) => "aside",
+            (false, true) => "primary",
+            (false, false) => "",
+        }
+    }
+
     /// A link to a page of the cluster.
     fn page(label: impl Into<Text>, cluster: &str, path: &str) -> Self {
         Self {
@@ -32,6 +51,7 @@ impl Remedy {
             to: format!("/clusters/{}{path}", part(cluster)),
             form: None,
             is_last_resort: false,
+            is_quiet: false,
         }
     }
 }
@@ -47,13 +67,17 @@ pub(crate) fn can_test_fencing(snapshot: &Snapshot) -> bool {
 }
 
 /// One form then sets up all nodes.
-pub(crate) fn lacks_all_fencing(problem: &Problem, snapshot: &Snapshot) -> bool {
+fn lacks_all_fencing(problem: &Problem, snapshot: &Snapshot) -> bool {
     problem.kind == ProblemKind::NoFenceMethod && problem.nodes.len() == snapshot.nodes.len()
 }
 
 /// Only those that this user may use and that the cluster would accept.
 pub(crate) fn buttons(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Principal) -> Vec<Remedy> {
-    let mut all = Vec::from_iter(problem.remedies.iter().filter_map(|it| button(cluster, it, snapshot, who)));
+    let mut all: Vec<Remedy> = Vec::new();
+    for remedy in &problem.remedies {
+        let is_quiet = *remedy == health::Remedy::CheckAgain && !all.is_empty();
+        all.extend(button(cluster, remedy, snapshot, who).map(|button| Remedy { is_quiet, ..button }));
+    }
     match (problem.kind, all.first_mut()) {
         (_, Some(first)) if lacks_all_fencing(problem, snapshot) => {
             *first = Remedy::page(sentence!("Set up fencing"), cluster, "/set-up-fencing");
@@ -64,14 +88,21 @@ pub(crate) fn buttons(cluster: &str, problem: &Problem, snapshot: &Snapshot, who
         // Nothing has failed that could be retried.
         (ProblemKind::NotServed, Some(first)) => first.label = "Start".into(),
         (ProblemKind::Check, _) if who.may(Role::Operator) => {
-            all.insert(0, Remedy { form: Some(Vec::new()), ..Remedy::page("Check again", cluster, "/checks") });
+            let again = Remedy { form: Some(Vec::new()), ..Remedy::page("Check again", cluster, "/checks") };
+            // It replaces the link to the same page.
+            all.retain(|remedy| remedy.to != again.to);
+            all.push(Remedy { is_quiet: !all.is_empty(), ..again });
         }
         (_, None) => all.extend(page_of(cluster, problem, snapshot, who)),
         _ => {}
     }
     if problem.kind.can_be_accepted() && who.may(Role::Administrator) {
         let path = format!("/risks?key={}", part(&problem.key));
-        all.push(Remedy { is_last_resort: true, ..Remedy::page(sentence!("Accept risk…"), cluster, &path) });
+        all.push(Remedy {
+            is_last_resort: true,
+            is_quiet: true,
+            ..Remedy::page(sentence!("Accept risk…"), cluster, &path)
+        });
     }
     all
 }
@@ -96,11 +127,20 @@ fn button(cluster: &str, remedy: &health::Remedy, snapshot: &Snapshot, who: &Pri
     };
     let is_last_resort =
         matches!(remedy, AcceptLoss { .. } | StartEmpty { .. } | DiscardData { .. } | ConfirmOff { .. });
-    (is_possible && is_allowed).then(|| Remedy { label: label.into(), to: to.path, form: to.form, is_last_resort })
+    (is_possible && is_allowed).then(|| Remedy {
+        label: label.into(),
+        to: to.path,
+        form: to.form,
+        is_last_resort,
+        is_quiet: false,
+    })
 }
 
 /// The page on which a problem without a remedy of its own is mended.
 fn page_of(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Principal) -> Option<Remedy> {
+    let of_service = |label: Text, rest: &str| {
+        Some(Remedy::page(label, cluster, &format!("/services/{}{rest}", part(problem.services.first()?.as_str()))))
+    };
     Some(match problem.kind {
         ProblemKind::NoQuorum => Remedy::page(sentence!("Show how to regain quorum"), cluster, "/diagnosis"),
         ProblemKind::Stopped if who.may(Role::Operator) => Remedy::page(sentence!("Join the nodes"), cluster, "/nodes"),
@@ -111,38 +151,24 @@ fn page_of(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Principa
                 None => Remedy::page("Show remedies", cluster, "/survival"),
             }
         }
-        // That page asks the nodes again, and has the command that repairs the fault.
+        // That page queries the nodes again.
         ProblemKind::Alarm => Remedy::page("Diagnose", cluster, "/diagnosis"),
         ProblemKind::Replication if is_alarm(problem, snapshot) => Remedy::page("Diagnose", cluster, "/diagnosis"),
-        ProblemKind::Backup | ProblemKind::Upkeep if let Some(remedy) = of_backups(cluster, problem, who) => remedy,
-        ProblemKind::Backup | ProblemKind::Upkeep | ProblemKind::NoEvidence => {
-            let service = problem.services.first()?;
-            Remedy::page(
-                sentence!("Open {name}", name = service.bare()),
-                cluster,
-                &format!("/services/{}", part(service.as_str())),
-            )
+        // Nothing is to be done, or the buttons that help are not for this user.
+        _ if problem.advice.is_none() || !problem.remedies.is_empty() => return None,
+        ProblemKind::ServiceDown if problem.agent.is_none() => of_service(sentence!("Show why").into(), "/why")?,
+        ProblemKind::Connectivity | ProblemKind::Ricci => {
+            let node = problem.nodes.first()?;
+            Remedy::page(sentence!("Open {name}", name = node), cluster, &format!("/nodes/{}", part(node.as_str())))
         }
-        _ => return None,
+        ProblemKind::QuorumDevice => Remedy::page("Diagnose", cluster, "/diagnosis"),
+        ProblemKind::NodeFailed | ProblemKind::NodeAbsent => return None,
+        _ => of_service(sentence!("Open {name}", name = problem.services.first()?.bare()).into(), "")?,
     })
 }
 
 /// The alarm of a folder has the same kind as a copy that catches up by itself.
 fn is_alarm(problem: &Problem, snapshot: &Snapshot) -> bool {
     let node = problem.nodes.first().and_then(|name| snapshot.live()?.node(name));
-    let summary = problem.summary.to_string();
-    node.is_some_and(|node| node.alarms.iter().any(|alarm| alarm.cause.text() == summary))
-}
-
-/// Repeats what has failed, or opens the settings of a repository that cannot be written.
-fn of_backups(cluster: &str, problem: &Problem, who: &Principal) -> Option<Remedy> {
-    let service = part(problem.services.first()?.as_str());
-    let (role, label, path, form) = match problem.key.rsplit('/').next()? {
-        "backup" | "hole" | "expiry" => (Role::Operator, "Back up now", "back-up", Some(Vec::new())),
-        "test" => (Role::Administrator, "Test restore…", "test-restore", None),
-        "restore" => (Role::Administrator, "Restore…", "restore", None),
-        "archive" => (Role::Administrator, "Backup settings", "backups", None),
-        _ => return None,
-    };
-    who.may(role).then(|| Remedy { form, ..Remedy::page(label, cluster, &format!("/services/{service}/{path}")) })
+    node.is_some_and(|node| node.alarms.iter().any(|alarm| Some(&alarm.cause) == problem.summary.sentence()))
 }

@@ -64,13 +64,11 @@ pub(crate) fn is_failure_of_nodes(problem: &Problem) -> bool {
 
 /// The fence devices that a problem blames.
 pub(crate) fn failing_devices(problem: &Problem) -> impl Iterator<Item = &str> {
-    let named = problem.remedies.iter().filter_map(|remedy| match remedy {
+    // A slow device still works.
+    problem.remedies.iter().filter(|_| !problem.kind.is_forecast()).filter_map(|remedy| match remedy {
         Remedy::EditFenceDevice { device } => Some(device.as_str()),
         _ => None,
-    });
-    // A scheduled check names the device only in its advice.
-    let advice = problem.advice.as_ref().filter(|_| problem.kind == ProblemKind::Check);
-    named.chain(advice.and_then(management::health::checks::device_in_advice))
+    })
 }
 
 /// A link of the menu.

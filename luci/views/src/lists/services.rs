@@ -130,7 +130,7 @@ fn note(sources: &Sources<'_>, status: &ServiceStatus, problem: Option<&Problem>
         Some(request) => {
             sentence!("{verb} requested by {origin}", verb = request.command.verb(), origin = request.origin).into()
         }
-        None if reported.kind == Kind::Ok => problem.map(|problem| problem.summary.clone()).unwrap_or_default(),
+        None if reported.kind == Kind::Ok => problem.map(|problem| problem.title().clone()).unwrap_or_default(),
         None => why(status),
     }
 }

@@ -302,7 +302,7 @@ fn heading(problem: &Problem, status: &ClusterStatus) -> Text {
         }
         (ProblemKind::NodeFailed, Some(node)) => sentence!("Waiting for {node} to be fenced", node).into(),
         (ProblemKind::NoQuorum, _) => sentence!("Waiting for quorum").into(),
-        _ => problem.summary.clone(),
+        _ => problem.title().clone(),
     }
 }
 

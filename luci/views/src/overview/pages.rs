@@ -2,9 +2,12 @@
 
 use askama::Template;
 use backend::language::filters;
-use backend::repo::configuration::versions::ConfEntry;
+use backend::repo::configuration::versions::{ConfEntry, ConfOrigin};
+use model::conf::changes::diff::diff;
+use model::conf::types::Conf;
 use model::detection::pauses::Detection;
 use model::ids::ConfVersion;
+use model::sentence;
 use model::sentence::Text;
 
 use super::matrix::MatrixPanel;
@@ -42,7 +45,9 @@ pub struct LastChange {
     author: Option<String>,
     at: String,
     /// The version that undoes it.
-    before: ConfVersion,
+    pub before: ConfVersion,
+    /// Set if the change was made outside luci, so that its message does not describe it.
+    pub undescribed: Option<ConfVersion>,
 }
 
 impl LastChange {
@@ -55,6 +60,18 @@ impl LastChange {
         let before = accepted.find(|before| before.version < last.version)?.version;
         let message = last.message.clone();
         let author = last.author.clone();
-        Some(Self { message, author, at: crate::time(last.at), before })
+        let undescribed = (last.origin == ConfOrigin::Node).then_some(last.version);
+        Some(Self { message, author, at: crate::time(last.at), before, undescribed })
+    }
+
+    /// Replaces the message with the differences.
+    pub fn describe(&mut self, before: &Conf, after: &Conf) {
+        let changes = diff(before, after);
+        let Some(first) = changes.first().map(|change| &change.sentence) else { return };
+        self.message = match changes.len() {
+            1 => sentence!("{first} (outside luci)", first),
+            count => sentence!("{first}, and {more} more (outside luci)", first, more = count - 1),
+        }
+        .into();
     }
 }

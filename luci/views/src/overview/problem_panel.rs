@@ -1,7 +1,5 @@
 //! The panel of the overview with the problems of a cluster and its open tasks. Updated live.
 
-use std::collections::BTreeSet;
-
 use askama::Template;
 use backend::app::Principal;
 use backend::language::filters;
@@ -10,7 +8,7 @@ use backend::watcher::Snapshot;
 use management::health::Severity;
 
 use crate::layout::header::told_work;
-use crate::layout::problems::{ProblemView, checked_service};
+use crate::layout::problems::{ProblemView, one_per_service};
 use crate::tasks::TaskLine;
 
 /// The problems and the open tasks that the headline does not tell of.
@@ -28,8 +26,8 @@ impl TroublePanel {
     /// `tasks`: the open ones of this cluster.
     pub fn new(cluster: &str, snapshot: &Snapshot, tasks: &[Task], who: &Principal) -> Self {
         let health = snapshot.health();
-        let mut checked = BTreeSet::from_iter(health.leading().and_then(checked_service));
-        let apart = health.others().filter(|&problem| checked_service(problem).is_none_or(|it| checked.insert(it)));
+        let leading = health.leading();
+        let apart = one_per_service(leading.into_iter().chain(health.others())).skip(usize::from(leading.is_some()));
         let troubles: Vec<ProblemView> =
             apart.map(|it| ProblemView::new(cluster, it.clone(), snapshot, who).with_related(&health)).collect();
         let is_outage = health.severity() == Some(Severity::Error);

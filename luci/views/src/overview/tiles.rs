@@ -3,7 +3,7 @@
 use askama::Template;
 use backend::app::Principal;
 use backend::app::memory::survival::PredictionResult;
-use backend::availability::Month;
+use backend::availability::{Month, TimeSpent};
 use backend::clock;
 use backend::incidents::Incident;
 use backend::language::filters;
@@ -12,14 +12,14 @@ use backend::repo::health::drills::DrillResult;
 use backend::repo::history::events::Event;
 use backend::url::part;
 use backend::watcher::Snapshot;
-use management::health::{Severity, awaits_reboot, unless};
+use management::health::{Severity, awaits_reboot};
 use model::conf::services::without_fencing;
 use model::conf::types::Conf;
 use model::detection::forecast::slowest;
 use model::sentence;
 use model::sentence::Text;
 use model::status::ClusterStatus;
-use model::survival::{Fault, Survival};
+use model::survival::{Fault, Survival, WeakPoint};
 
 use crate::clusters::guide::Guide;
 use crate::components::badge::Badge;
@@ -52,6 +52,8 @@ pub struct Forecast {
 #[derive(Debug)]
 pub struct Tiles {
     pub month: Row,
+    /// The time that the availability covers.
+    pub covered: Text,
     /// `None` while no service runs.
     pub forecast: Option<Forecast>,
     /// ID and result.
@@ -101,8 +103,13 @@ impl Tiles {
         let can_set_up = who.may(Role::Administrator) && !guide.is_complete() && !has_failed;
         Self {
             month: availability::month(month),
+            covered: covered(TimeSpent::sum(&month.cluster).known_ms()),
             forecast: has_forecast(snapshot).map(|status| match survival {
-                Some(Ok(survival)) => forecast(&survival, status, events),
+                Some(Ok(survival)) => {
+                    let forecast = forecast(&survival, status, events);
+                    // A risk that an administrator has accepted keeps its words, and loses its color.
+                    Forecast { is_weak: forecast.is_weak && snapshot.health().severity().is_some(), ..forecast }
+                }
                 Some(Err(why)) => Forecast { note: why, ..Forecast::default() },
                 None => Forecast { note: "Predicting failures…".into(), ..Forecast::default() },
             }),
@@ -114,6 +121,20 @@ impl Tiles {
     }
 }
 
+/// Today is the last of the 30 days, so 29 whole days are a full month.
+fn covered(known_ms: i64) -> Text {
+    let minutes = (known_ms + 30_000) / 60_000;
+    let hours = (minutes + 30) / 60;
+    match (hours + 12) / 24 {
+        _ if known_ms == 0 => sentence!("{days} days", days = 30),
+        _ if minutes < 90 => sentence!("{minutes} min", minutes = minutes.max(1)),
+        _ if hours < 48 => sentence!("{hours} h", hours),
+        days @ ..29 => sentence!("{days} days", days),
+        _ => sentence!("{days} days", days = 30),
+    }
+    .into()
+}
+
 /// The status, if the cluster runs services and can predict a failure.
 pub fn has_forecast(snapshot: &Snapshot) -> Option<&ClusterStatus> {
     let working = snapshot.live().filter(|status| status.quorum.quorate && status.waits_for_fencing_of.is_empty());
@@ -121,8 +142,7 @@ pub fn has_forecast(snapshot: &Snapshot) -> Option<&ClusterStatus> {
 }
 
 fn forecast(survival: &Survival, status: &ClusterStatus, events: &[Event]) -> Forecast {
-    let note = survival.single().next().map_or_else(|| survival.headline(), model::survival::WeakPoint::summary).into();
-    let is_fatal = survival.single().any(|point| matches!(point.failure, Fault::Node { .. }));
+    let fatal = survival.single().find(|point| matches!(point.failure, Fault::Node { .. }));
     let mut plugs: Vec<&Fault> = survival.single().map(|point| &point.failure).collect();
     plugs.retain(|failure| matches!(failure, Fault::PlugPulled { .. }));
     plugs.dedup();
@@ -130,7 +150,11 @@ fn forecast(survival: &Survival, status: &ClusterStatus, events: &[Event]) -> Fo
         1 => Text::from(only.sentence()),
         _ => sentence!("a node loses all power").into(),
     });
-    let is_weak = is_fatal || plug.is_some();
+    let is_weak = fatal.is_some();
+    let note = match (fatal, plug) {
+        (None, Some(case)) => sentence!("Unless {case}", case),
+        _ => fatal.or(survival.single().next()).map_or_else(|| survival.headline(), WeakPoint::summary),
+    };
     let forecasts = slowest(&survival.forecasts);
     let fenced = || forecasts.iter().filter_map(|one| i64::try_from(one.recovery.as_ref()?.fenced_ms).ok());
     let running = status.services.iter().filter(|service| service.owner.is_some()).map(|service| &service.name);
@@ -139,10 +163,7 @@ fn forecast(survival: &Survival, status: &ClusterStatus, events: &[Event]) -> Fo
         (least, most) => sentence!("{least}–{most} s", least, most),
     };
     let value = match (fenced().min().zip(fenced().max()), slowest_start_ms(events, running)) {
-        _ if is_weak => match unless(&Vec::from_iter(plug)).filter(|_| !is_fatal) {
-            Some(exception) => sentence!("Services recover, {exception}", exception).into(),
-            None => sentence!("Services can stay down").into(),
-        },
+        _ if is_weak => sentence!("Services can stay down").into(),
         (Some((least, most)), Some(start)) => {
             sentence!("Back in {time}", time = range(least + start, most + start)).into()
         }
@@ -152,7 +173,7 @@ fn forecast(survival: &Survival, status: &ClusterStatus, events: &[Event]) -> Fo
         (Some((least, most)), None) => sentence!("Fenced in {time}", time = range(least, most)).into(),
         (None, _) => Text::default(),
     };
-    Forecast { value, note, is_weak }
+    Forecast { value, note: note.into(), is_weak }
 }
 
 /// In seconds; from 10 s without a decimal.

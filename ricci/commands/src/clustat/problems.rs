@@ -1,5 +1,5 @@
 //! `clustat --problems`: the problems in the status, as the console lists them. The console also has the results of its
-//! checks and fencing tests. `--ready` adds the answers for each service.
+//! checks and fencing tests. `--ready` begins with the answer for the cluster, and adds those for each service.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,7 +28,7 @@ pub(super) fn show(ready: bool, tries: bool, json: bool) -> u8 {
     let zone = Zone::local();
     let shown = if tries { read_after_trials() } else { read() }.and_then(|(health, status)| {
         let text = if ready { render_ready(&health, &status, zone, json) } else { render(&health, zone, json) };
-        let notes = if json { String::new() } else { notes(&status, zone) };
+        let notes = if json { String::new() } else { notes(&status, ready, zone) };
         Ok((text? + &notes, health.severity()))
     });
     match shown {
@@ -49,12 +49,12 @@ pub(super) fn show(ready: bool, tries: bool, json: bool) -> u8 {
 
 /// Fencing that no power cycle has proven. It leaves the exit code alone, because luci may have a proof that the
 /// members lack.
-fn notes(status: &ClusterStatus, zone: Zone) -> String {
+fn notes(status: &ClusterStatus, is_answered: bool, zone: Zone) -> String {
     let all = with_proofs(status);
     let is_shown = |it: &&Problem| is_note(it) && status.evidence.is_some() && !all.is_disturbed();
-    let exception = all.overall(status, &all.readiness(status)).exception();
+    let exception = all.answer(Some(status)).exception().filter(|_| !is_answered);
     let notes = all.problems.iter().filter(is_shown).map(|it| block(it, None, zone));
-    let notes = notes.chain(exception.map(|exception| format!("Note: Is it ready? Yes, {exception}")));
+    let notes = notes.chain(exception.map(|exception| format!("Note: Services recover, {exception}")));
     let notes = notes.chain(caveat(status).map(|caveat| format!("Note: {caveat}")));
     notes.flat_map(|note| ["\n\n".to_owned(), note]).collect()
 }
@@ -85,12 +85,21 @@ fn read_after_trials() -> Result<(Health, ClusterStatus), String> {
 }
 
 fn render_ready(health: &Health, status: &ClusterStatus, zone: Zone, json: bool) -> Result<String, String> {
-    let services = with_proofs(status).readiness(status);
+    let mut judged = with_proofs(status);
+    if let Some(work) = &health.work {
+        judged = judged.during(work);
+    }
+    let services = judged.readiness(status);
+    let answer = judged.answer(Some(status));
     if json {
-        let all = serde_json::json!({ "problems": health.problems, "accepted": health.accepted, "services": services });
+        let Health { problems, accepted, .. } = health;
+        let all =
+            serde_json::json!({ "ready": answer, "problems": problems, "accepted": accepted, "services": services });
         return Ok(format!("{all:#}"));
     }
-    let mut blocks = vec![render(health, zone, false)?];
+    let limits = answer.exception().map(|exception| format!("\n  Services recover, {exception}")).unwrap_or_default();
+    let mut blocks = vec![format!("{}: {}{limits}", answer.verdict.word(), answer.reason)];
+    blocks.extend(health.problems.iter().map(|problem| block(problem, health.work.as_ref(), zone)));
     blocks.extend(services.iter().map(|Readiness { service, served, survives, restorable }| {
         let answers = [("Served", Some(served)), ("Survives", Some(survives)), ("Restorable", restorable.as_ref())];
         let lines = answers.into_iter().filter_map(|(question, answer)| Some(answer_lines(question, answer?, zone)));
@@ -161,7 +170,7 @@ fn render(health: &Health, zone: Zone, json: bool) -> Result<String, String> {
 
 /// The message of a fence agent does not name its device.
 fn cause(problem: &Problem) -> Option<String> {
-    let cause = problem.cause.as_ref()?;
+    let cause = problem.reason(problem.cause.as_ref())?;
     let agent = problem.agent.as_ref().filter(|_| problem.kind == ProblemKind::NodeFailed);
     Some(agent.map_or_else(|| cause.to_string(), |agent| format!("{cause} ({})", agent.meaning.trim_end_matches('.'))))
 }
@@ -189,5 +198,5 @@ fn block(problem: &Problem, work: Option<&TaskActivity>, zone: Zone) -> String {
         .chain(commands)
         .chain([risk])
         .filter_map(|(name, value)| Some(format!("  {name:<12} : {}", value?)));
-    std::iter::once(format!("{word}: {}", problem.summary)).chain(lines).collect::<Vec<_>>().join("\n")
+    std::iter::once(format!("{word}: {}", problem.title())).chain(lines).collect::<Vec<_>>().join("\n")
 }

@@ -56,11 +56,13 @@ impl UnusableReason {
         let (why, remedy) = match self {
             Self::NoDevice => (
                 sentence!("it has no watchdog"),
-                sentence!("Load the driver of its watchdog, or run on {node}: modprobe softdog", node),
+                sentence!("Load the driver of its watchdog.")
+                    .with_command(sentence!("If it has none, run on {node}:", node), "modprobe softdog"),
             ),
             Self::NoDriver(Module { name, is_installed: true }) => (
                 sentence!("its driver {name} is blacklisted or not loaded", name),
-                sentence!("Remove it from /etc/modprobe.d, and run on {node}: modprobe {name}", node, name),
+                sentence!("Remove it from /etc/modprobe.d.")
+                    .with_command(sentence!("Then run on {by}:", by = node), format!("modprobe {name}")),
             ),
             Self::NoDriver(Module { name, is_installed: false }) => (
                 sentence!("its kernel does not have the driver {name}", name),
@@ -75,10 +77,9 @@ impl UnusableReason {
                 sentence!("{program} uses {path}", program, path = shown(path)),
                 match program.as_str() {
                     "systemd" => sentence!(
-                        "Set RuntimeWatchdogSec=0 below [Manager] in /etc/systemd/system.conf.d/99-cluster.conf, and run \
-                         on {node}: systemctl daemon-reexec",
-                        node
-                    ),
+                        "Set RuntimeWatchdogSec=0 below [Manager] in /etc/systemd/system.conf.d/99-cluster.conf."
+                    )
+                    .with_command(sentence!("Then run on {by}:", by = node), "systemctl daemon-reexec"),
                     // Proxmox VE fences with it.
                     "watchdog-mux" => other,
                     _ => sentence!("Stop and disable {program}, or select another watchdog.", program),

@@ -55,6 +55,9 @@ pub enum ScanResponse {
     Problem {
         cause: Sentence,
         remedy: Sentence,
+        /// The files that the remedy gives to all nodes.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        source: Option<model::status::FileSource>,
     },
     /// With the reason.
     Unchecked(Sentence),

@@ -28,7 +28,8 @@ const DIFFERENT_CHECKS: u32 = 4;
 /// The alarm for another cluster manager.
 pub(crate) fn other_manager(node: &str, Manager { name, unit, .. }: Manager, at: Time) -> Alarm {
     let cause = sentence!("{name} is running on {node}, and can start the same resources as rgmanager", name, node);
-    let remedy = sentence!("Use only one cluster manager. Run on {node}: systemctl disable --now {unit}", node, unit);
+    let remedy = sentence!("Use only one cluster manager.")
+        .with_command(sentence!("Run on {host}:", host = node), format!("systemctl disable --now {unit}"));
     Alarm::new(AlarmKind::OtherManager, cause, remedy, at)
 }
 
@@ -88,7 +89,8 @@ pub(crate) async fn check_sbd(node: &str, conf: Option<&Conf>, at: Time) -> Opti
         return None;
     }
     let cause = unarmed_sbd(node, daemon.is_running);
-    let remedy = sentence!("Check SBD on the Storage page, or run: ccs -h {node} --lsstorage", node);
+    let remedy = sentence!("Check SBD on the Storage page.")
+        .with_command(sentence!("Or use:"), format!("ccs -h {node} --lsstorage"));
     Some(Alarm::new(AlarmKind::Other, cause, remedy, at))
 }
 

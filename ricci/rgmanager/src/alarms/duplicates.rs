@@ -172,7 +172,8 @@ impl Duplicates {
             owner
         );
         let command = format!("ip address del {address}/{} dev {}", found.prefix, link.name);
-        Some(alarm(cause, sentence!("Unless the node itself needs it, run on {node}: {command}", node, command)))
+        let remedy = sentence!("Remove the address, unless the node itself needs it.");
+        Some(alarm(cause, remedy.with_command(sentence!("Run on {host}:", host = node), command)))
     }
 
     /// Whether the node would lose a cluster link, or other addresses.

@@ -18,7 +18,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::DriverResult;
 use super::folder::text;
-use crate::resources::output::quoted_settings::FULL_OUTPUT;
+
 use crate::resources::paths;
 use crate::resources::units::{Jobs, OWN_UNIT};
 
@@ -132,7 +132,11 @@ pub(super) async fn last_words(unit: &str, words: &[&str]) -> String {
         unit,
         lines.into_iter().skip(begin).filter_map(|line| line.get(words.iter().find_map(|word| line.find(word))?..)),
     );
-    if cause.contains(quotes::HIDDEN) { format!("{cause}; {FULL_OUTPUT}journalctl -u {unit}") } else { cause }
+    if cause.contains(quotes::HIDDEN) {
+        format!("{cause}; {}journalctl -u {unit}", model::status::FULL_OUTPUT)
+    } else {
+        cause
+    }
 }
 
 /// Gives a folder the SELinux labels of its path. What this daemon creates has a label that servers may not write to.

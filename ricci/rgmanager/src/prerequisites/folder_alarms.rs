@@ -13,7 +13,7 @@ use model::ids::{NodeName, ServiceName};
 use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::Sentence;
-use model::status::{Alarm, AlarmKind, ClusterStatus};
+use model::status::{Alarm, AlarmKind, AlarmTopic, ClusterStatus};
 use node::folders::mount_points::{self, MountPointRecord};
 use node::folders::{self, files_and_store};
 
@@ -26,8 +26,19 @@ const MODULE_EVERY: Duration = Duration::from_secs(60);
 /// A folder is almost full when less than one part in this many is free.
 const FREE_PARTS: u64 = 20;
 
-/// The cause, the remedy and the service.
-type Fault = (Sentence, Sentence, Option<ServiceName>);
+#[derive(Clone)]
+struct Fault {
+    cause: Sentence,
+    remedy: Sentence,
+    service: Option<ServiceName>,
+    topic: Option<AlarmTopic>,
+}
+
+impl Fault {
+    fn new(cause: Sentence, remedy: Sentence) -> Self {
+        Self { cause, remedy, service: None, topic: None }
+    }
+}
 
 /// Runs until the driver ends.
 pub(super) async fn watch(mut observer: Observer) -> Option<()> {
@@ -45,10 +56,10 @@ pub(super) async fn watch(mut observer: Observer) -> Option<()> {
                 module = of_module(&own.name).await;
                 module_due = Instant::now() + MODULE_EVERY;
             }
-            let alarm = |(cause, remedy, service): Fault| {
+            let alarm = |Fault { cause, remedy, service, topic }| {
                 let since =
                     sent.iter().find(|known| known.cause == cause).map_or(observer.clock.now(), |known| known.since);
-                Alarm { service, ..Alarm::new(AlarmKind::Folder, cause, remedy, since) }
+                Alarm { service, topic, ..Alarm::new(AlarmKind::Folder, cause, remedy, since) }
             };
             let alarms: Vec<_> =
                 of_folders(&conf, &status, &own.name).await.into_iter().chain(module.clone()).map(alarm).collect();
@@ -65,7 +76,7 @@ async fn of_module(node: &NodeName) -> Option<Fault> {
     let version = folders::unsupported_drbd().await?;
     let cause =
         sentence!("{node} has DRBD {version}, with which no replicated folder or DRBD resource starts", node, version);
-    Some((cause, sentence!("Remove that module, and use DRBD 8.4 of the Linux kernel."), None))
+    Some(Fault::new(cause, sentence!("Remove that module, and use DRBD 8.4 of the Linux kernel.")))
 }
 
 async fn of_folders(conf: &Conf, status: &ClusterStatus, node: &NodeName) -> Vec<Fault> {
@@ -87,12 +98,12 @@ async fn of_folders(conf: &Conf, status: &ClusterStatus, node: &NodeName) -> Vec
                 let found =
                     off_loop(move || [of_room(&name, &directory, &node), of_strays(&name, &directory, &node)]).await;
                 faults.extend(
-                    found.into_iter().flatten().map(|(cause, remedy)| (cause, remedy, Some(service.name.clone()))),
+                    found.into_iter().flatten().map(|fault| Fault { service: Some(service.name.clone()), ..fault }),
                 );
             }
             None if folders::contents(&name).await.state == DataState::Served => {
                 let cause = sentence!("No service uses the files in the folder {name} on {node}", name, node);
-                faults.push((cause, state_text::attach_or_remove(&name, &created_for), None));
+                faults.push(Fault::new(cause, state_text::attach_or_remove(&name, &created_for)));
             }
             Some((_, None)) | None => {}
         }
@@ -100,7 +111,7 @@ async fn of_folders(conf: &Conf, status: &ClusterStatus, node: &NodeName) -> Vec
     faults
 }
 
-fn of_room(name: &str, directory: &Path, node: &NodeName) -> Option<(Sentence, Sentence)> {
+fn of_room(name: &str, directory: &Path, node: &NodeName) -> Option<Fault> {
     let room = rustix::fs::statvfs(directory).ok().filter(|_| mount_points::is_mounted(directory))?;
     let cause = if room.f_bavail == 0 {
         sentence!("The folder {name} on {node} is full", name, node)
@@ -111,12 +122,14 @@ fn of_room(name: &str, directory: &Path, node: &NodeName) -> Option<(Sentence, S
     } else {
         return None;
     };
-    Some((cause, sentence!("Delete files, or grow it: ccs -h {node} --growfolder {name} SIZE", node, name)))
+    let remedy = sentence!("Delete files, or grow the folder.")
+        .with_command(sentence!("Run:"), format!("ccs -h {node} --growfolder {name} SIZE"));
+    Some(Fault { topic: Some(AlarmTopic::FolderSpace { folder: name.to_owned() }), ..Fault::new(cause, remedy) })
 }
 
-fn of_strays(name: &str, directory: &Path, node: &NodeName) -> Option<(Sentence, Sentence)> {
+fn of_strays(name: &str, directory: &Path, node: &NodeName) -> Option<Fault> {
     let path = mount_points::stray_files(directory)?.display().to_string();
-    Some((
+    Some(Fault::new(
         sentence!("{path} on {node} has files that were written outside of the folder {name}", path, node, name),
         sentence!(
             "Stop the program that writes them. Move what you need into the mounted folder, and delete the rest."

@@ -15,7 +15,7 @@ use model::conf::types::Conf;
 use model::ids::ServiceName;
 use model::sentence;
 use model::sentence::Sentence;
-use model::status::{Alarm, AlarmKind};
+use model::status::{Alarm, AlarmKind, AlarmTopic};
 use node::corosync::conf;
 use node::ricci_sockets;
 use node::service_files::messages::{ScanRequest, ScanResponse, ScanTrigger, socket_beside};
@@ -205,6 +205,7 @@ impl FileWatch {
         );
         let grace = if *occasion == ScanTrigger::Routine { GRACE } else { Duration::ZERO };
         let unchecked = if let ScanResponse::Unchecked(why) = &seen { Some(why.clone()) } else { None };
+        let source = if let ScanResponse::Problem { source, .. } = &seen { source.clone() } else { None };
         let (cause, remedy, grace) = match seen {
             // These answers can last as long as the service has no owner.
             ScanResponse::Later | ScanResponse::Editing => {
@@ -219,7 +220,7 @@ impl FileWatch {
                 watched.skipped = skipped;
                 return watched.fault = None;
             }
-            ScanResponse::Problem { cause, remedy } => (cause, remedy, grace),
+            ScanResponse::Problem { cause, remedy, .. } => (cause, remedy, grace),
             ScanResponse::Unchecked(why) => (
                 sentence!("The files of {name} are not compared or copied: {why}", name = service.bare(), why),
                 sentence!("Remove the cause. The nodes need ricci, and must reach each other on its port"),
@@ -228,7 +229,9 @@ impl FileWatch {
         };
         let (since, shown) =
             watched.fault.take().map_or((self.clock.now(), now + grace), |fault| (fault.alarm.since, fault.shown_from));
-        let alarm = Alarm { service: Some(service.clone()), ..Alarm::new(AlarmKind::Files, cause, remedy, since) };
+        let topic = source.map(|source| AlarmTopic::Files { source });
+        let alarm =
+            Alarm { service: Some(service.clone()), topic, ..Alarm::new(AlarmKind::Files, cause, remedy, since) };
         watched.fault =
             Some(PendingAlarm { alarm, shown_from: shown.min(now + grace), unchecked, is_suspended: false });
     }

@@ -27,6 +27,11 @@ const FOLDERS: &str = "/bin/ /data/ /dev/ /etc/ /home/ /lib/ /mnt/ /opt/ /run/ /
 const LABELS: [&str; 2] = ["ocf-exit-reason:", "Cause: "];
 const QUOTES: [char; 3] = ['"', '\'', '`'];
 
+/// The names of settings, in lower case. A word that is one of them, or a typo of one, is no secret.
+const SETTINGS: &str = include_str!("quotes_settings.txt");
+/// What stands beside the name of a setting in a message.
+const BESIDE_SETTING: [&str; 6] = ["command", "directive", "keyword", "parameter", "section", "variable"];
+
 static WORDS: LazyLock<BTreeSet<&str>> =
     LazyLock::new(|| include_str!("quotes_words.txt").split_whitespace().chain(REJECTING.split(' ')).collect());
 
@@ -93,7 +98,7 @@ pub fn reduce(line: &str) -> String {
         is_quoted |= word.starts_with(QUOTES);
         // A password can consist of usual words.
         let is_usual = !is_quoted && WORDS.contains(bare(word).to_lowercase().as_str());
-        if is_usual || is_harmless(&words, at) {
+        if is_usual || is_harmless(&words, at) || is_setting(&words, at) {
             kept.push(*word);
         } else if has_begun && kept.last() != Some(&HIDDEN) {
             kept.push(HIDDEN);
@@ -101,6 +106,32 @@ pub fn reduce(line: &str) -> String {
         is_quoted &= !word.trim_end_matches([')', ']', ',', '.', ':', ';']).ends_with(QUOTES);
     }
     format!("{}{}", &line[..line.len() - rest.len()], kept.join(" "))
+}
+
+/// Whether a word is the setting that a message is about: `unknown directive "lisen"`, `"listen" directive`. Any other
+/// word in that place can be the end of a password, so it must resemble a known setting.
+fn is_setting(words: &[&str], at: usize) -> bool {
+    let is_label = |word: &&str| BESIDE_SETTING.contains(&bare(word));
+    let name = bare(words[at]).to_lowercase();
+    let typos = match name.len() {
+        0..4 => return false,
+        4 => 0,
+        5..9 => 1,
+        _ => 2,
+    };
+    (words[..at].last().is_some_and(is_label) || words.get(at + 1).is_some_and(is_label))
+        && SETTINGS.split_whitespace().any(|known| is_within_typos(name.as_bytes(), known.as_bytes(), typos))
+}
+
+/// A typo adds, drops or changes a letter, or swaps two.
+fn is_within_typos(one: &[u8], other: &[u8], typos: usize) -> bool {
+    let same = one.iter().zip(other).take_while(|(a, b)| a == b).count();
+    let rest = |skipped: usize, other_skipped: usize| {
+        let rests = one.get(same + skipped..).zip(other.get(same + other_skipped..));
+        rests.is_some_and(|(one, other)| is_within_typos(one, other, typos - 1))
+    };
+    let is_swapped = matches!((&one[same..], &other[same..]), ([a, b, ..], [c, d, ..]) if a == d && b == c);
+    one == other || (typos > 0 && (rest(1, 0) || rest(0, 1) || rest(1, 1) || (is_swapped && rest(2, 2))))
 }
 
 /// Without the punctuation around it.
@@ -151,7 +182,9 @@ fn is_harmless(words: &[&str], at: usize) -> bool {
         path.starts_with('/') && (is_numbered || (at >= 2 && words[at - 1] == "of" && is_line_number(words, at - 2)))
     };
     let is_error_number = word.starts_with('(') && word.ends_with(':') && text.len() <= 3 && is_number(text);
+    let is_position = at > 0 && ["column", "position"].contains(&words[at - 1]) && text.len() <= 3 && is_number(text);
     is_file(word)
+        || is_position
         || (word.len() <= 4 && !word.contains(char::is_alphanumeric))
         || path(word).is_some_and(is_place)
         || is_line_number(words, at)
@@ -217,7 +250,7 @@ mod tests {
         ),
         (
             "[ALERT]    (22) : config : parsing [/etc/h.cfg:4]: unmatched quote at position 13:\n  auth \"a:SECRET",
-            "[ALERT] : config : parsing [/etc/h.cfg:4]: unmatched quote at position (hidden)\n  (hidden)",
+            "[ALERT] : config : parsing [/etc/h.cfg:4]: unmatched quote at position 13:\n  (hidden)",
         ),
         (
             "Reading the configuration file, at line 1\n>>> 'requirepass two SECRET'\nwrong number of arguments",
@@ -260,6 +293,31 @@ mod tests {
     #[test]
     fn usual_words_are_hidden_between_quotation_marks() {
         assert_eq!(hide("[emerg] unknown \"open the file\" in /etc/n:3"), "[emerg] unknown (hidden) in /etc/n:3");
+    }
+
+    #[test]
+    fn message_without_a_value_stays_whole() {
+        for text in [
+            "nginx: [emerg] unknown directive \"lisen\" in /etc/nginx/conf.d/a.conf:1",
+            "nginx: [emerg] \"proxy_pass\" directive is not allowed here in /etc/nginx/a.conf:3",
+            "nginx: [emerg] directive \"listen\" is not terminated by \";\" in /etc/nginx/a.conf:3",
+            "nginx: [emerg] a duplicate default server for 0.0.0.0:80 in /etc/nginx/a.conf:2",
+            "Syntax error on line 1 of /etc/a.conf:\nInvalid command 'DocumentRot', perhaps misspelled or defined by a \
+             module not included in the server configuration",
+            "Syntax error on line 9 of /etc/a.conf:\nCannot define multiple Listeners on the same IP:port",
+            "[ALERT] : config : parsing [/etc/h.cfg:4]: unknown keyword 'balanse' in 'backend' section",
+            "[ALERT] : config : parsing [/etc/h.cfg:9]: Missing LF on last line, file might have been truncated at position 7.",
+        ] {
+            assert_eq!(hide(text), text);
+        }
+    }
+
+    #[test]
+    fn word_in_the_place_of_a_setting_is_hidden_unless_it_resembles_one() {
+        for word in ["hunter", "Tr0ub4dor", "listen4711", "rootpw", "sesame"] {
+            let hidden = hide(&format!("[emerg] unknown directive \"{word}\" in /etc/n:3"));
+            assert_eq!(hidden, "[emerg] unknown directive (hidden) in /etc/n:3");
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@ use model::sentence;
 use model::sentence::Sentence;
 use model::status::{BackupStatus, CopyRole, CopyStatus, DatabaseStatus, ServiceStatus};
 
-use super::problem::{Problem, ProblemKind};
+use super::problem::{Problem, ProblemKind, Remedy};
 use crate::setup::databases::backups::state_text;
 
 fn problem(service: &ServiceStatus, topic: &str, summary: Sentence) -> Problem {
@@ -30,11 +30,12 @@ pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, p
 fn unfinished_restore(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
     database.copies.iter().find(|copy| copy.figures.has_unfinished_restore && database.primary.is_none())?;
     let name = service.name.bare();
-    let advice =
-        sentence!("If its task has ended, repeat the restore, or start the database: clusvcadm -e {name}", name);
+    let advice = sentence!("If its task has ended, repeat the restore, or start the database.")
+        .with_command(sentence!("To start it, run:"), format!("clusvcadm -e {name}"));
     Some(
         problem(service, "restore", sentence!("{name} is stopped for a restore that is not finished", name))
-            .advice(advice),
+            .advice(advice)
+            .remedies([Remedy::Restore { service: service.name.clone() }]),
     )
 }
 
@@ -55,24 +56,22 @@ fn archive(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> O
     let name = service.name.bare();
     Some(match &backup.archive_failure {
         Some(failure) => problem(service, "archive", sentence!("The WAL of {name} is not being archived", name))
+            .consequence(sentence!("New commits of {name} cannot be restored", name))
             .cause(&failure.why)
             .since(failure.at)
             .next(match backup.room_minutes.map(state_text::minutes) {
-                Some(time) => sentence!(
-                    "New commits cannot be restored. At this rate, the disk of {node} is full in about {time}.",
-                    node,
-                    time
-                ),
-                None => sentence!("New commits cannot be restored, and the WAL fills the disk of the primary."),
+                Some(time) => sentence!("At this rate, the disk of {node} is full in about {time}.", node, time),
+                None => sentence!("The WAL fills the disk of the primary."),
             })
-            .advice(sentence!(
-                "Repair the repository, or choose another one: ccs -h {node} --setbackup {name} repository=…",
-                node,
-                name
-            )),
+            .advice(
+                sentence!("Repair the repository, or choose another one.")
+                    .with_command(sentence!("Run:"), format!("ccs -h {node} --setbackup {name} repository=…")),
+            )
+            .remedies([Remedy::EditBackups { service: service.name.clone() }]),
         None if backup.has_hole => problem(service, "hole", sentence!("The WAL archive of {name} has a gap", name))
             .cause(sentence!("these times can be restored: {periods}", periods = state_text::periods(&backup.periods)))
-            .next(sentence!("A new backup starts automatically. Times after its end can be restored again.")),
+            .next(sentence!("A new backup starts automatically. Times after its end can be restored again."))
+            .remedies([Remedy::BackUp { service: service.name.clone() }]),
         None => return None,
     })
 }
@@ -88,26 +87,19 @@ fn base_backup(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) 
         }
         None => return None,
     };
-    Some(problem.advice(retry_advice(name, node)))
+    Some(problem.advice(retry_advice(name, node)).remedies([Remedy::BackUp { service: service.name.clone() }]))
 }
 
 fn retry_advice(name: &str, node: &NodeName) -> Sentence {
-    sentence!(
-        "Remove the cause; the primary retries by itself. To retry now: ccs -h {node} --runbackup {name}",
-        node,
-        name
-    )
+    sentence!("Remove the cause; the primary retries by itself.")
+        .with_command(sentence!("To retry now:"), format!("ccs -h {node} --runbackup {name}"))
 }
 
 fn damaged_pages(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
     let name = service.name.bare();
     let last = backup.last.as_ref().filter(|last| last.has_page_errors)?;
-    let advice = sentence!(
-        "Check the disk of the primary. Switch to a replica, rebuild the former primary, then run: ccs -h {node} \
-         --runbackup {name}",
-        node,
-        name
-    );
+    let advice = sentence!("Check the disk of the primary. Switch to a replica, and rebuild the former primary.")
+        .with_command(sentence!("Then run:"), format!("ccs -h {node} --runbackup {name}"));
     let problem = problem(service, "pages", sentence!("The last backup of {name} has found damaged pages", name))
         .since(last.finished)
         .next(sentence!("The last undamaged backup and all later ones are kept, so the repository grows."));
@@ -123,7 +115,8 @@ fn expiry(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Op
         .cause(&failure.why)
         .since(failure.at)
         .next(sentence!("Backups continue until the repository is full."))
-        .advice(retry_advice(name, node));
+        .advice(retry_advice(name, node))
+        .remedies([Remedy::BackUp { service: service.name.clone() }]);
     Some(Problem { services: vec![service.name.clone()], ..problem })
 }
 
@@ -133,10 +126,10 @@ fn test(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
     let problem = problem(service, "test", sentence!("The last test restore of {name} failed on {node}", name, node))
         .cause(test.failure.as_ref()?)
         .since(test.at)
-        .advice(sentence!(
-            "Remove the cause or make a new backup, then test again: ccs -h {node} --testrestore {name}",
-            node,
-            name
-        ));
+        .advice(
+            sentence!("Remove the cause or make a new backup, then test again.")
+                .with_command(sentence!("Run:"), format!("ccs -h {node} --testrestore {name}")),
+        )
+        .remedies([Remedy::TestRestore { service: service.name.clone() }]);
     Some(Problem { nodes: vec![node.clone()], ..problem })
 }

@@ -7,7 +7,7 @@ use model::sentence;
 use model::sentence::Sentence;
 use model::status::{CopyStatus, DatabaseStatus, LocalSetting, ServiceStatus};
 
-use super::problem::{Problem, ProblemKind};
+use super::problem::{Problem, ProblemKind, Remedy};
 use crate::setup::databases::state_text::bytes_text;
 
 #[derive(Clone, Copy)]
@@ -50,9 +50,10 @@ impl CopyContext<'_> {
             let next =
                 sentence!("This replica is not promoted. The primary sends a new one, and the old folder is kept.");
             return Some(
-                problem
-                    .next(next)
-                    .advice(sentence!("To switch the primary, use only: clusvcadm -r {name} -m NODE", name)),
+                problem.next(next).advice(
+                    sentence!("Switch the primary only by moving the service.")
+                        .with_command(sentence!("Run:"), format!("clusvcadm -r {name} -m NODE")),
+                ),
             );
         }
         let folder = figures.stray_folder.as_ref()?;
@@ -106,9 +107,9 @@ impl CopyContext<'_> {
         let unused = used.into_iter().filter(|it| figures.uses.as_ref().is_some_and(|own| !own.contains(*it)));
         let missing: Vec<&str> = figures.lacks.iter().chain(unused).map(String::as_str).collect();
         let advice = match figures.has_other_collation {
-            true => sentence!(
-                "Give all nodes the same release of the distribution. Then rebuild the indexes on the node of the primary: ricci reindex {name}",
-                name
+            true => sentence!("Give all nodes the same release of the distribution.").with_command(
+                sentence!("Then rebuild the indexes on the node of the primary:"),
+                format!("ricci reindex {name}"),
             ),
             false => sentence!("Install and configure the server in the same way on all nodes."),
         };
@@ -134,17 +135,18 @@ impl CopyContext<'_> {
         };
         let values = shown.into_iter().map(word).collect::<Vec<_>>().join(" ");
         let advice = match is_unsafe {
-            true => sentence!("Commits can be lost with this value. Undo it on {node}: {undo}", node, undo),
-            false => sentence!(
-                "Undo each on {node} ({undo}), or use them on all instances: ccs --setparameter {name} {values}",
-                node,
-                undo,
-                name,
-                values
-            ),
+            true => sentence!("Commits can be lost with this value.")
+                .with_command(sentence!("Undo it on {node}:", node), undo),
+            false => sentence!("Undo each change, or use these values on all instances.")
+                .with_command(sentence!("Undo it on {node}:", node), undo)
+                .with_command(
+                    sentence!("To use them on all instances, run:"),
+                    format!("ccs --setparameter {name} {values}"),
+                ),
         };
         let summary = sentence!("Settings of {name} were changed on {node} outside of the cluster", name, node);
-        Some(self.problem("settings", summary).cause(values).advice(advice))
+        let remedy = (!is_unsafe).then(|| Remedy::EditDatabase { service: self.service.name.clone() });
+        Some(self.problem("settings", summary).cause(values).advice(advice).remedies(remedy))
     }
 }
 

@@ -104,35 +104,31 @@ fn advice_without_data(name: &str, database: &DatabaseStatus) -> Sentence {
     let other = nodes_with_other_data(database);
     let search = if !other.is_empty() {
         sentence!(
-            "There is other data on {nodes}. To continue with it, set source in cluster.conf to its node, then run: \
-                clusvcadm --accept-loss {name}",
-            nodes = super::problem::list(&other),
-            name
+            "There is other data on {nodes}. To continue with it, set source in cluster.conf to its node.",
+            nodes = super::problem::list(&other)
         )
+        .with_command(sentence!("Then run:"), format!("clusvcadm --accept-loss {name}"))
     } else if offline.is_empty() && database.term == 0 && database.kind == DatabaseKind::Postgresql {
         // It has data by cluster.conf, but has never run in this cluster.
         sentence!(
-            "If a rebuild of the cluster has not finished, repeat ccs --rebuildcluster. Otherwise check that the disks \
-                with the data are mounted"
+            "If a rebuild of the cluster has not finished, repeat `ccs --rebuildcluster`. Otherwise check that the \
+                disks with the data are mounted."
         )
     } else if offline.is_empty() {
-        sentence!("Check that the disks with the data are mounted")
+        sentence!("Check that the disks with the data are mounted.")
     } else {
-        sentence!("Bring {nodes} back", nodes = super::problem::list(&offline))
+        sentence!("Bring {nodes} back.", nodes = super::problem::list(&offline))
     };
+    let start_empty = format!("clusvcadm --start-empty {name}");
     if database.kind == DatabaseKind::Postgresql {
-        sentence!(
-            "{search}. If the data is lost, restore a backup (ccs --restoredatabase {name} time=latest), or start \
-                without data: clusvcadm --start-empty {name}",
-            search,
-            name
-        )
+        search
+            .with_command(
+                sentence!("If the data is lost, restore a backup:"),
+                format!("ccs --restoredatabase {name} time=latest"),
+            )
+            .with_command(sentence!("Or start without data:"), start_empty)
     } else {
-        sentence!(
-            "{search}. If the data is lost, start without it, then load your backup: clusvcadm --start-empty {name}",
-            search,
-            name
-        )
+        search.with_command(sentence!("If the data is lost, start without it, then load your backup:"), start_empty)
     }
 }
 
@@ -144,36 +140,30 @@ pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database:
         |node: &NodeName| database.copies.iter().any(|copy| copy.node == *node && copy.role == CopyRole::Offline);
     let away = Vec::from_iter(nodes.iter().filter(|node| is_away(status, node) || is_offline(node)).cloned());
     if database.has_no_data() {
-        advice_without_data(name, database)
-    } else if database.has_lost_roles() {
-        sentence!(
-            "The saved roles of the instances are lost. Set source in cluster.conf to the last primary, then continue \
-                with its data: clusvcadm --accept-loss {name}",
-            name
+        return advice_without_data(name, database);
+    }
+    let lose_commits = sentence!("To continue now and possibly lose commits:");
+    let (advice, purpose) = if database.has_lost_roles() {
+        (
+            sentence!("The saved roles of the instances are lost. Set source in cluster.conf to the last primary."),
+            sentence!("Then continue with its data:"),
         )
     } else if database.awaits_first_start() {
-        sentence!(
-            "Bring {nodes} back, and the database starts by itself. To start it now, and lose any data that exists \
-                only there: clusvcadm --accept-loss {name}",
-            nodes = super::problem::list(nodes),
-            name
+        (
+            sentence!("Bring {nodes} back, and the database starts by itself.", nodes = super::problem::list(nodes)),
+            sentence!("To start it now, and lose any data that exists only there:"),
         )
     } else if !away.is_empty() {
-        sentence!(
-            "Bring {nodes} back. To continue now and possibly lose commits: clusvcadm --accept-loss {name}",
-            nodes = super::problem::list(&away),
-            name
-        )
+        (sentence!("Bring {nodes} back.", nodes = super::problem::list(&away)), lose_commits)
     } else if database.has_lost_first_start() {
-        sentence!(
-            "If the database has run on {nodes}, restore a backup. Otherwise continue with the data that is left, if \
-                any: clusvcadm --accept-loss {name}",
-            nodes = super::problem::list(nodes),
-            name
+        (
+            sentence!("If the database has run on {nodes}, restore a backup.", nodes = super::problem::list(nodes)),
+            sentence!("Otherwise continue with the data that is left, if any:"),
         )
     } else {
-        sentence!("To continue now and possibly lose commits: clusvcadm --accept-loss {name}", name)
-    }
+        (sentence!("The database waits for your decision."), lose_commits)
+    };
+    advice.with_command(purpose, format!("clusvcadm --accept-loss {name}"))
 }
 
 fn unprotected(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
@@ -210,7 +200,8 @@ fn warning(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem
     let summary = sentence!("The database {name} has a warning on {node}", name, node);
     let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{}/warning", service.name), summary)
         .cause(text)
-        .advice(sentence!("Check the database settings of {name}, and the log of its server.", name));
+        .advice(sentence!("Check the database settings of {name}, and the log of its server.", name))
+        .remedies([Remedy::EditDatabase { service: service.name.clone() }]);
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
 }
 
@@ -221,7 +212,11 @@ fn refused_rules(service: &ServiceStatus, database: &DatabaseStatus) -> Option<P
     let summary = sentence!("An access rule of {name} is ignored, because the server on {node} refuses it", name, node);
     let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{}/access", service.name), summary)
         .cause(copy.figures.refused_rules.join("; "))
-        .advice(sentence!("Correct the rule in the database settings, or with: ccs --setaccess {name}", name));
+        .advice(
+            sentence!("Correct the rule in the database settings.")
+                .with_command(sentence!("Or use:"), format!("ccs --setaccess {name}")),
+        )
+        .remedies([Remedy::EditDatabase { service: service.name.clone() }]);
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
 }
 
@@ -235,11 +230,11 @@ fn replaced_program(service: &ServiceStatus, database: &DatabaseStatus) -> Optio
     let summary = sentence!("{name} still runs the previous program on {nodes}", name, nodes);
     let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{}/program", service.name), summary)
         .cause(sentence!("{program} was replaced after the server started", program))
-        .advice(sentence!(
-            "Upgrade all nodes, then restart the instances one by one: ccs -h {first} --restartdatabase {name}",
-            first,
-            name
-        ));
+        .advice(
+            sentence!("Upgrade all nodes, then restart the instances one by one.")
+                .with_command(sentence!("Run:"), format!("ccs -h {first} --restartdatabase {name}")),
+        )
+        .remedies([Remedy::RestartDatabase { service: service.name.clone() }]);
     Some(Problem { nodes: all.clone(), services: vec![service.name.clone()], ..problem })
 }
 
@@ -248,6 +243,8 @@ fn unusable(service: &ServiceStatus, database: &DatabaseStatus, copy: &CopyStatu
     let node = &copy.node;
     let full_name = service.name.clone();
     let problem = |summary| Problem::new(ProblemKind::ServiceDegraded, &format!("{}/{node}", service.name), summary);
+    let rebuild = sentence!("Remove the cause; the node retries by itself.")
+        .with_command(sentence!("For a new replica:"), format!("clusvcadm --rebuild {name} -m {node}"));
     let primary = database.primary.as_ref().and_then(|primary| database.copy(primary));
     let is_in_service = !matches!(copy.role, CopyRole::Stopped | CopyRole::Offline | CopyRole::Starting);
     let problem = match copy.role {
@@ -256,29 +253,26 @@ fn unusable(service: &ServiceStatus, database: &DatabaseStatus, copy: &CopyStatu
                 .advice(sentence!("Its data is kept. Put {node} in standby, and upgrade it.", node))
         }
         CopyRole::Failed => problem(sentence!("The instance of {name} on {node} has failed", name, node))
-            .advice(sentence!(
-                "Remove the cause; the node retries by itself. For a new replica: clusvcadm --rebuild {name} -m {node}",
-                name,
-                node
-            ))
+            .advice(rebuild)
             .remedies([Remedy::RebuildCopy { service: full_name, node: node.clone() }]),
         CopyRole::NeedsDiscard => problem(sentence!("{node} has data that {name} does not have", node, name))
-            .advice(sentence!("Save what you need of it, then run: clusvcadm --discard {name} -m {node}", name, node))
+            .advice(
+                sentence!("Save what you need of it, then discard it.")
+                    .with_command(sentence!("Run:"), format!("clusvcadm --discard {name} -m {node}")),
+            )
             .remedies([Remedy::DiscardData { service: full_name, node: node.clone() }]),
         _ if copy.figures.obstacle.is_none() => return None,
-        _ if database.primary.is_some() => problem(sentence!(
-            "The instance of {name} on {node} is not ready",
-            name,
-            node
-        ))
-        .advice(sentence!(
-            "Remove the cause; the node retries by itself. For a new replica: clusvcadm --rebuild {name} -m {node}",
-            name,
-            node
-        ))
-        .remedies([Remedy::RebuildCopy { service: full_name, node: node.clone() }]),
-        _ => problem(sentence!("The instance of {name} on {node} is not ready", name, node))
-            .advice(sentence!("To continue without this instance, run on {node}: systemctl stop rgmanager", node)),
+        _ if database.primary.is_some() => {
+            problem(sentence!("The instance of {name} on {node} is not ready", name, node))
+                .advice(rebuild)
+                .remedies([Remedy::RebuildCopy { service: full_name, node: node.clone() }])
+        }
+        _ => problem(sentence!("The instance of {name} on {node} is not ready", name, node)).advice(
+            sentence!("Remove the cause.").with_command(
+                sentence!("To continue without this instance, run on {node}:", node),
+                "systemctl stop rgmanager",
+            ),
+        ),
     };
     let problem = problem.cause(copy.failure.clone().or_else(|| copy.figures.obstacle.clone()).unwrap_or_default());
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })

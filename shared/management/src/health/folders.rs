@@ -5,21 +5,29 @@ use model::sentence;
 use model::sentence::Text;
 use model::status::{Alarm, ClusterStatus, FolderProtection, FolderState, FolderStatus, ServiceStatus};
 
-use super::problem::{Problem, ProblemKind};
+use super::problem::{Problem, ProblemKind, Remedy};
 use crate::health::prerequisites::{PrerequisiteProblem, lacks};
 use crate::setup::folders::state_text;
 
 /// Runs after the problems of services, so that one that is down gets the right advice.
 pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) {
     for service in &status.services {
-        for PrerequisiteProblem { name, node, summary, advice, command, .. } in lacks(service) {
-            let advice = command.map_or(advice.clone(), |command| Alarm::remedy_with(advice, command));
+        for PrerequisiteProblem { name, node, summary, advice, command, remedy, .. } in lacks(service) {
+            let advice = match (command, &remedy) {
+                (None, _) => advice,
+                (Some(command), Some(Remedy::UpdateApplication { .. })) => {
+                    sentence!("Give every node the same images.").with_command(advice, command)
+                }
+                (Some(command), _) => Alarm::remedy_with(advice, command),
+            };
             if service.failure.is_none() {
                 replace_advice_if_down(problems, service, advice.clone().into());
             }
             let problem =
                 Problem::new(ProblemKind::ServiceDegraded, &format!("{}/{name}/{node}", service.name), summary)
-                    .advice(advice);
+                    .consequence(sentence!("{name} may be unable to fail over", name = service.name.bare()))
+                    .advice(advice)
+                    .remedies(remedy);
             problems.push(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem });
         }
         problems.extend(service.folders.iter().filter_map(|folder| unprotected(service, folder)));

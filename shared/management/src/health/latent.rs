@@ -11,6 +11,7 @@ use model::status::{
     ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceProof, FenceVerdict, Membership, ServiceStatus,
 };
 
+use super::consequences::fencing_may_fail;
 use super::planned_work::TaskActivity;
 use super::problem::{Acceptance, Problem, ProblemKind, Remedy, list};
 use crate::health::checks::{self, Check, Finding};
@@ -97,14 +98,14 @@ pub(super) fn problems(
     problems.retain(|found| present.iter().all(|one| one.summary != found.summary));
     let unprotected: Vec<NodeName> = records.unprotected.iter().filter(|node| !has_failed(node)).cloned().collect();
     let consequence = match status.is_some_and(|status| status.services.iter().any(ServiceStatus::skips_fencing)) {
-        true => sentence!("If such a node fails, the services that need fencing stay down."),
-        false => sentence!("If such a node fails, its services stay down."),
+        true => sentence!("Services that need fencing stay down if their node fails"),
+        false => sentence!("Services stay down if their node fails"),
     };
     for unprotected in by_acceptance(ProblemKind::NoFenceMethod, unprotected, records, now) {
         let first = &unprotected[0];
         let nodes = list(&unprotected);
         let problem = Problem::new(ProblemKind::NoFenceMethod, &nodes, sentence!("No fence method for {nodes}", nodes))
-            .next(consequence.clone())
+            .consequence(consequence.clone())
             .advice(sentence!("Add a fence device, then give each node a fence method."))
             .remedies([Remedy::AddFenceMethod { node: first.clone() }]);
         problems.push(Problem { nodes: unprotected, ..problem });
@@ -209,17 +210,24 @@ fn findings(findings: &[(Finding, Time)], has_failed: &impl Fn(&NodeName) -> boo
             if let Some(same) = problems.iter_mut().find(|one| one.advice.as_ref() == Some(&finding.remedy)) {
                 same.nodes.extend(finding.node.clone());
                 same.nodes.dedup();
+                if same.nodes.len() > 1 {
+                    same.consequence = Some(sentence!("Services may stay down if their node fails").into());
+                }
                 same.since = same.since.min(Some(*since));
                 continue;
             }
         }
+        let device = checks::device_in_advice(&finding.remedy).filter(|_| finding.is_of_device());
         // Accepting a warning does not accept the error that it becomes.
         let level = if finding.severity == checks::Severity::Error { "error" } else { "warning" };
         let problem = Problem::new(ProblemKind::Check, &format!("{}/{level}", finding.key()), finding.text.clone())
             .since(*since)
+            .consequence(finding.consequence())
             .advice(finding.remedy.clone())
+            .remedies(device.map(|device| Remedy::EditFenceDevice { device: device.to_owned() }))
             .remedies([Remedy::ShowChecks]);
-        problems.push(Problem { nodes: finding.node.iter().cloned().collect(), ..problem });
+        let is_minor = finding.severity != checks::Severity::Error;
+        problems.push(Problem { nodes: finding.node.iter().cloned().collect(), is_minor, ..problem });
     }
     problems
 }
@@ -237,6 +245,7 @@ fn unpaired(all: &[NodeName]) -> Option<Problem> {
 fn method_failed(node: &NodeName, method: &str, at: Time) -> Problem {
     let summary = sentence!("Fence method {method} of {node} failed when it was last used or tested", method, node);
     let problem = Problem::new(ProblemKind::FenceMethodFailed, &format!("{node}/{method}"), summary)
+        .consequence(fencing_may_fail(node))
         .since(at)
         .advice(sentence!("Test the fence method, and correct it if the test fails."))
         .remedies([Remedy::TestFencing { node: node.clone() }]);

@@ -9,10 +9,12 @@ pub mod agent_differences;
 mod backups;
 pub mod checks;
 mod client_checks;
+mod consequences;
 mod database_copies;
 mod databases;
 pub mod diagnosis;
 mod fence_failures;
+mod files;
 mod folders;
 mod latent;
 mod nodes;
@@ -27,6 +29,7 @@ mod slow_devices;
 mod survives;
 pub mod titles;
 mod unanswered;
+mod verdict;
 mod without_fencing;
 
 use model::ids::{NodeName, Time};
@@ -47,6 +50,7 @@ pub use services::{is_down, why};
 pub use slow_devices::{cipher_advice, slow_board, slow_board_hazard};
 pub use survives::take_over_fault;
 pub use unanswered::{failed_trials, file_warnings, risks_of_checks};
+pub use verdict::{ClusterAnswer, ClusterVerdict};
 pub use without_fencing::caveat;
 
 /// Two members record the same event within this time.
@@ -71,6 +75,8 @@ pub struct Ricci<'a> {
     pub failure: Option<(Time, Text)>,
     /// The kind of that failure.
     pub silence: UnreachableCause,
+    /// The machine has just booted, and starts the cluster software by itself.
+    pub is_booting: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,15 +110,13 @@ impl Health {
     /// The health while luci itself works on the cluster.
     pub fn during(mut self, work: &TaskActivity) -> Self {
         for problem in self.problems.iter_mut().filter(|problem| work.causes(problem)) {
-            problem.planned = true;
-            problem.advice = None;
-            problem.remedies = Vec::new();
+            work.excuse(problem);
         }
         self.problems.sort_by_key(|problem| (std::cmp::Reverse(problem.severity), problem.planned));
         self.work = Some(work.clone());
         self.headline = match self.leading() {
-            Some(problem) if problem.planned => work.titled(&problem.summary),
-            Some(problem) => problem.summary.clone(),
+            Some(problem) if problem.planned => work.titled(problem.title()),
+            Some(problem) => problem.title().clone(),
             None => work.titled(&work.activity),
         };
         self
@@ -176,7 +180,10 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
                 .cause(why.clone())
                 .since(*since)
                 .next(sentence!("luci keeps trying, and shows the last known state."))
-                .advice(sentence!("Check the nodes and the network. To start ricci, run: systemctl start ricci"))
+                .advice(
+                    sentence!("Check the nodes and the network.")
+                        .with_command(sentence!("To start ricci, run:"), "systemctl start ricci"),
+                )
                 .remedies(silent(UnreachableCause::Unpaired).map(|ricci| Remedy::Pair { node: ricci.node.clone() })),
         ],
     };
@@ -184,6 +191,9 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
     problems.extend(latent);
     let unanswered = status.map(|status| unanswered::problems(status, records, &problems, now));
     problems.extend(unanswered.into_iter().flatten());
+    if let Some(status) = status {
+        files::add_remedies(status, &mut problems);
+    }
     for problem in problems.iter_mut().filter(|problem| problem.kind.can_be_accepted()) {
         if let Some((key, one)) = records.acceptances.iter().find(|(key, one)| one.until > now && covers(key, problem))
         {
@@ -192,13 +202,12 @@ pub fn health(observation: &Observation<'_>, riccis: &[Ricci<'_>], records: &Rec
             problem.accepted = Some(one.clone());
         }
     }
-    problems
-        .sort_by_key(|problem| (std::cmp::Reverse(problem.severity), !own_link::comes_first(problem), problem.kind));
+    problems.sort_by_key(Problem::rank);
     let (accepted, problems): (Vec<_>, Vec<_>) = problems.into_iter().partition(|one| one.accepted.is_some());
     let headline = match (problems.as_slice(), observation) {
         ([], Observation::Live(status)) => running(status).into(),
         ([], _) => Text::default(),
-        ([first, ..], _) => first.summary.clone(),
+        ([first, ..], _) => first.title().clone(),
     };
     Health { problems, accepted, headline, work: None }
 }

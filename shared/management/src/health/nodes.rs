@@ -4,12 +4,12 @@ use model::ids::NodeName;
 use model::sentence;
 use model::sentence::Sentence;
 use model::status::{
-    AddressReason, Alarm, AlarmKind, CheckCode, CheckResult, ClusterStatus, FenceConfirmationKind, FenceVerdict,
-    FencingStatus, FencingStep, Membership, NodeStatus, Reason, ServiceStatus, fencing_advice,
+    AddressReason, Alarm, AlarmKind, AlarmTopic, CheckCode, CheckResult, ClusterStatus, FenceConfirmationKind,
+    FenceVerdict, FencingStatus, FencingStep, Membership, NodeStatus, Reason, ServiceStatus, fencing_advice,
 };
 
 use super::problem::{Problem, ProblemKind, Remedy, list};
-use super::{Records, Ricci, UnreachableCause, fence_failures, without_fencing};
+use super::{Records, Ricci, UnreachableCause, consequences, fence_failures, without_fencing};
 
 pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -31,7 +31,9 @@ pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &R
     if status.locked {
         let locked =
             Problem::new(ProblemKind::Locked, "", sentence!("Services are locked: none of them starts or moves"));
-        problems.push(locked.advice(sentence!("When the maintenance is over, unlock them: clusvcadm -u")));
+        let advice =
+            sentence!("When the maintenance is over, unlock them.").with_command(sentence!("Run:"), "clusvcadm -u");
+        problems.push(locked.advice(advice).remedies([Remedy::Unlock]));
     }
     problems
 }
@@ -65,17 +67,19 @@ fn membership(node: &NodeStatus, status: &ClusterStatus, riccis: &[Ricci<'_>], r
     match node.member {
         Membership::Member => None,
         Membership::Absent if !node.configured => None,
+        Membership::Absent if riccis.iter().any(|ricci| ricci.node == name && ricci.is_booting) => Some(
+            Problem::of_node(ProblemKind::NodeAbsent, name, sentence!("{name} is booting", name))
+                .next(sentence!("{name} can run services once it has joined.", name)),
+        ),
         Membership::Absent => Some(match join(node, riccis) {
             None if !node.online => offline(node, status),
             join => {
                 let summary = sentence!("The cluster software is not running on {name}", name);
                 let advice = match node.last_fenced.as_ref().is_some_and(|fenced| fenced.witnessed_reboot.is_none()) {
-                    true => sentence!(
-                        "{name} is up again. If it has not joined after its boot, run there: systemctl start rgmanager",
-                        name
-                    ),
-                    false => sentence!("Join {name}, or run there: systemctl start rgmanager", name),
+                    true => sentence!("{name} is up again. Join it if it has not joined after its boot.", name),
+                    false => sentence!("Join {name}, so that it can take over services.", name),
                 };
+                let advice = advice.with_command(sentence!("Run on {host}:", host = name), "systemctl start rgmanager");
                 Problem::of_node(ProblemKind::NodeAbsent, name, summary).advice(advice).remedies(join)
             }
         }),
@@ -199,7 +203,7 @@ fn quorum_device(status: &ClusterStatus) -> Option<Problem> {
             false => sentence!("Check the quorum device: corosync-qdevice on the nodes, and the host of qnetd."),
         };
         Problem::new(ProblemKind::QuorumDevice, "", summary)
-            .next(sentence!("The cluster may lose quorum if a node fails."))
+            .consequence(sentence!("The cluster may lose quorum if a node fails"))
             .advice(advice)
     })
 }
@@ -211,6 +215,7 @@ fn connectivity(node: &NodeStatus) -> Option<Problem> {
     let node = &node.name;
     let problem =
         Problem::of_node(ProblemKind::Connectivity, node, sentence!("{node} does not reach {target}", node, target));
+    let problem = problem.consequence(sentence!("Clients may not reach services on {node}", node));
     Some(problem.since(since).advice(sentence!("Check the network of {node}.", node)))
 }
 
@@ -221,6 +226,7 @@ fn weighted_checks(node: &NodeStatus) -> Option<Problem> {
     let check = weighted().map(|target| target.name.as_str()).collect::<Vec<_>>().join(", ");
     let node = &node.name;
     let problem = Problem::of_node(ProblemKind::Connectivity, node, sentence!("{check} fails on {node}", check, node));
+    let problem = problem.consequence(sentence!("Services avoid {node}", node));
     Some(problem.since(since).advice(sentence!("Run its command on {node}, and repair what it checks.", node)))
 }
 
@@ -243,7 +249,11 @@ fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
         Some(service) => format!("{:.8}/{service}", model::conf::digest(&alarm.cause.text()).0),
         None => format!("{node}/{}", alarm.cause),
     };
-    let problem = Problem::new(kind, &subject, alarm.cause.clone());
+    let problem = Problem::new(kind, &subject, alarm.cause.clone()).consequence(consequences::of_alarm(node, alarm));
+    let problem = problem.remedies(match (alarm.topic(), alarm.service.clone()) {
+        (Some(AlarmTopic::FolderSpace { folder }), Some(service)) => Some(Remedy::GrowFolder { service, folder }),
+        _ => None,
+    });
     let problem =
         problem.remedies((alarm.kind == AlarmKind::FenceMethod).then(|| Remedy::TestFencing { node: node.clone() }));
     let nodes = vec![node.clone()];
@@ -259,19 +269,21 @@ fn ricci(node: &NodeName, riccis: &[Ricci<'_>]) -> Option<Problem> {
     let ricci = riccis.iter().find(|ricci| ricci.node == node)?;
     let (since, why) = ricci.failure.clone()?;
     let problem = |summary: Sentence| Problem::of_node(ProblemKind::Ricci, node, summary).cause(why).since(since);
-    let next =
-        sentence!("luci cannot manage {node}. If the node has failed, the cluster will recover its services.", node);
-    Some(match ricci.silence {
-        UnreachableCause::Refused => problem(sentence!("ricci on {node} is not responding", node))
-            .next(next)
-            .advice(sentence!("If {node} is up, run there: systemctl restart ricci", node)),
+    let next = sentence!("If the node has failed, the cluster will recover its services.");
+    let problem = match ricci.silence {
+        UnreachableCause::Refused => problem(sentence!("ricci on {node} is not responding", node)).next(next).advice(
+            sentence!("If {node} is up, restart its ricci.", node)
+                .with_command(sentence!("Run on {host}:", host = node), "systemctl restart ricci"),
+        ),
         UnreachableCause::Unreachable => problem(sentence!("luci cannot reach {node}", node))
             .next(next)
             .advice(sentence!("If {node} stays in the cluster, check the network between luci and its ricci.", node)),
         UnreachableCause::Unpaired => problem(sentence!("{node} is no longer paired with luci", node))
             .advice(sentence!("Compare the fingerprint when you pair {node}. Its services keep running.", node))
             .remedies([Remedy::Pair { node: node.clone() }]),
-    })
+    };
+    let consequence = sentence!("luci cannot manage {node}", node);
+    Some(problem.consequence((ricci.silence != UnreachableCause::Unreachable).then_some(consequence)))
 }
 
 /// The line in which an agent reports the reason: the first error, or else the first line that is not a warning. Python

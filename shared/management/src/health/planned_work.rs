@@ -9,7 +9,7 @@ use model::sentence::{Sentence, Text};
 use model::status::task_marks::TaskMark;
 use model::status::{ClusterStatus, Membership};
 
-use super::problem::{Problem, ProblemKind, Severity};
+use super::problem::{Problem, ProblemKind, Remedy, Severity};
 use super::titles;
 
 /// What a running task does at the moment.
@@ -37,7 +37,7 @@ pub enum WorkKind {
     Drill,
     /// A new database, whose standbys are being copied.
     Creation,
-    /// A task fills or restarts the copies of a service.
+    /// A task prepares or restarts the copies of a service.
     Copies,
     /// A node is configured, and has not joined yet.
     NewNode,
@@ -80,12 +80,21 @@ impl TaskActivity {
         status.services.iter().filter(|it| it.database.is_some() || !it.folders.is_empty()).find_map(|service| {
             let name = service.name.bare();
             let kinds = [
-                (titles::creation(name, cluster), sentence!("making the replicas of {name}", name)),
-                (titles::backup_setup(name, cluster), sentence!("preparing the instances of {name} for backups", name)),
-                (titles::rolling_restart(name, cluster), sentence!("restarting the instances of {name}", name)),
+                (WorkKind::Creation, titles::creation(name, cluster), sentence!("making the replicas of {name}", name)),
+                (
+                    WorkKind::Copies,
+                    titles::backup_setup(name, cluster),
+                    sentence!("preparing the instances of {name} for backups", name),
+                ),
+                (
+                    WorkKind::Copies,
+                    titles::rolling_restart(name, cluster),
+                    sentence!("restarting the instances of {name}", name),
+                ),
             ];
-            let (title, activity) = kinds.into_iter().find_map(|(title, activity)| Some((known(title)?, activity)))?;
-            Some(Self { service: Some(service.name.clone()), ..work(WorkKind::Copies, title, activity) })
+            let work =
+                kinds.into_iter().find_map(|(kind, title, activity)| Some(work(kind, known(title)?, activity)))?;
+            Some(Self { service: Some(service.name.clone()), ..work })
         })
     }
 
@@ -101,6 +110,21 @@ impl TaskActivity {
         .into()
     }
 
+    /// Turns an expected effect into information.
+    pub(super) fn excuse(&self, problem: &mut Problem) {
+        problem.planned = true;
+        problem.advice = None;
+        problem.remedies = Vec::new();
+        // A service that is being created has had no clients, so it is not down.
+        if let (WorkKind::Creation, ProblemKind::ServiceDown | ProblemKind::NotServed, Some(service)) =
+            (self.kind, problem.kind, &self.service)
+        {
+            problem.severity = Severity::Warning;
+            problem.summary = sentence!("{name} has not started yet", name = service.bare()).into();
+            problem.next = None;
+        }
+    }
+
     /// Whether the problem is an expected effect. A failure that the cluster cannot recover from never is.
     pub(super) fn causes(&self, problem: &Problem) -> bool {
         let is_of_node = self.node.as_ref().is_some_and(|node| problem.nodes == std::slice::from_ref(node));
@@ -108,6 +132,10 @@ impl TaskActivity {
         let is_recovering = problem.advice.is_none();
         let is_warning = problem.severity == Severity::Warning;
         match problem.kind {
+            // A problem has the node of a failure, if there was one.
+            ProblemKind::ServiceDown | ProblemKind::NotServed if self.kind == WorkKind::Creation => {
+                is_of_service && problem.services.len() == 1 && problem.nodes.is_empty()
+            }
             kind if self.kind == WorkKind::Creation => kind == ProblemKind::Replication && is_of_service,
             kind if self.kind == WorkKind::Copies => kind == ProblemKind::Replication && is_of_service && is_warning,
             kind if self.kind == WorkKind::NewNode => {
@@ -139,23 +167,31 @@ pub(super) fn abandoned(status: &ClusterStatus) -> impl Iterator<Item = Problem>
     tasks.filter(|task| !task.is_running).filter_map(|task| {
         let host = &status.nodes.iter().find(|node| node.local)?.name;
         let id = shell_word(&task.id);
+        let undo = sentence!("To undo it, run on any node:");
         let problem = if let Some(node) = task.left_in_standby(status) {
             Problem::of_node(ProblemKind::Task, node, sentence!("An interrupted task has left {node} in standby", node))
-                .advice(sentence!("To undo it, run on any node: clusvcadm --unstandby {node}", node))
+                .advice(
+                    sentence!("End the standby mode, or continue the task.")
+                        .with_command(undo, format!("clusvcadm --unstandby {node}")),
+                )
+                .remedies([Remedy::EndStandby { node: node.clone() }])
         } else {
             let service = task.left_disabled(status)?;
             let summary = sentence!("An interrupted task has left {name} disabled", name = service.bare());
             let advice = match task.is_of_ccs() {
-                true => sentence!("To undo it, run on any node: ccs -h {host} --canceltask {id}", host, id),
-                false => sentence!("Start luci, or run on any node: clusvcadm -e {word}", word = shell_word(service)),
+                true => sentence!("Undo the task, or continue it.")
+                    .with_command(undo, format!("ccs -h {host} --canceltask {id}")),
+                false => sentence!("Start luci, or enable the service.")
+                    .with_command(sentence!("Run on any node:"), format!("clusvcadm -e {}", shell_word(service))),
             };
             let problem = Problem::new(ProblemKind::Task, service.as_str(), summary).error().advice(advice);
             Problem { services: vec![service.clone()], ..problem }
         };
         let next = match task.is_of_ccs() {
-            true => {
-                sentence!("To continue it, run on a node that it does not reboot: ccs -h {host} --retry {id}", host, id)
-            }
+            true => sentence!("The task does not continue by itself.").with_command(
+                sentence!("To continue it, run on a node that it does not reboot:"),
+                format!("ccs -h {host} --retry {id}"),
+            ),
             false => sentence!("luci continues the task when it runs again."),
         };
         let cause = sentence!("{title}, started by {origin}", title = task.title, origin = task.origin);

@@ -9,6 +9,8 @@ use model::status::{
     ApplicationFault, FolderCopy, FolderProtection, FolderState, FolderStatus, NodeFault, ServiceStatus,
 };
 
+use super::problem::Remedy;
+
 /// One fault of one node.
 pub(super) struct PrerequisiteProblem<'a> {
     /// The code of its diagnosis.
@@ -21,6 +23,7 @@ pub(super) struct PrerequisiteProblem<'a> {
     pub(super) advice: Sentence,
     /// For the shell of that node.
     pub(super) command: Option<String>,
+    pub(super) remedy: Option<Remedy>,
 }
 
 /// None for a copy that catches up by itself, or whose node is offline.
@@ -68,11 +71,9 @@ fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Prerequ
         (FolderState::Outdated, _) => (
             "folder-outdated",
             outdated(),
-            sentence!(
-                "Bring the other node back. If its replica is lost for good, accept the data loss on {node}: drbdadm \
-                 primary --force {name}",
-                node,
-                name
+            sentence!("Bring the other node back.").with_command(
+                sentence!("If its replica is lost for good, accept the data loss on {node}:", node),
+                format!("drbdadm primary --force {name}"),
             ),
             None,
         ),
@@ -84,7 +85,7 @@ fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Prerequ
         ),
         _ => return None,
     };
-    Some(PrerequisiteProblem { code, name, node, summary, advice, command })
+    Some(PrerequisiteProblem { code, name, node, summary, advice, command, remedy: Some(Remedy::ShowStorage) })
 }
 
 fn of_fault<'a>(
@@ -122,5 +123,7 @@ fn of_fault<'a>(
         }
         ApplicationFault::NotCopied | ApplicationFault::Unknown => return None,
     };
-    Some(PrerequisiteProblem { code, name, node, summary, advice, command })
+    let is_of_images = matches!(fault, ApplicationFault::NoImage | ApplicationFault::OtherImages);
+    let remedy = is_of_images.then(|| Remedy::UpdateApplication { service: service.name.clone() });
+    Some(PrerequisiteProblem { code, name, node, summary, advice, command, remedy })
 }

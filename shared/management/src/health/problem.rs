@@ -3,6 +3,7 @@
 use model::ids::{NodeName, ServiceName, Time};
 use model::sentence;
 use model::sentence::{Sentence, Text};
+use model::status::FileSource;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -14,8 +15,11 @@ pub struct Problem {
     pub key: String,
     pub kind: ProblemKind,
     pub severity: Severity,
-    /// What is wrong, as a heading.
+    /// What is wrong. It is the title, unless there is a `consequence`.
     pub summary: Text,
+    /// What follows from the fault, if the summary does not say that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consequence: Option<Text>,
     pub nodes: Vec<NodeName>,
     /// The affected services.
     pub services: Vec<ServiceName>,
@@ -37,6 +41,9 @@ pub struct Problem {
     /// A standby only differs from the owner.
     #[serde(skip)]
     pub is_difference: bool,
+    /// It leaves time, or may do no harm.
+    #[serde(skip)]
+    pub is_minor: bool,
 }
 
 /// The failure of a fence agent or a resource agent.
@@ -211,6 +218,20 @@ pub enum Remedy {
     RebuildCopy { service: ServiceName, node: NodeName },
     DiscardData { service: ServiceName, node: NodeName },
     MoveTo { service: ServiceName, node: NodeName },
+    UseFiles { service: ServiceName, source: FileSource },
+    EndStandby { node: NodeName },
+    Unfreeze { service: ServiceName },
+    Unlock,
+    BackUp { service: ServiceName },
+    TestRestore { service: ServiceName },
+    Restore { service: ServiceName },
+    EditBackups { service: ServiceName },
+    EditDatabase { service: ServiceName },
+    RestartDatabase { service: ServiceName },
+    UpdateApplication { service: ServiceName },
+    GrowFolder { service: ServiceName, folder: String },
+
+    ShowStorage,
     CheckAgain,
     ShowChecks,
     ShowNotifications,
@@ -233,6 +254,21 @@ impl Remedy {
             Self::RebuildCopy { node, .. } => sentence!("Rebuild the replica on {node}…", node),
             Self::DiscardData { node, .. } => sentence!("Discard the data on {node}…", node),
             Self::MoveTo { node, .. } => sentence!("Try again on {node}…", node),
+            Self::UseFiles { source, .. } if !source.version.is_empty() => sentence!("Get the newer files…"),
+            Self::UseFiles { source, .. } => sentence!("Use the files of {node}…", node = source.from),
+            Self::EndStandby { node } => sentence!("End standby of {node}…", node),
+            Self::Unfreeze { service } => sentence!("Unfreeze {name}", name = service.bare()),
+            Self::Unlock => sentence!("Unlock services…"),
+            Self::BackUp { .. } => sentence!("Back up now"),
+            Self::TestRestore { .. } => sentence!("Test restore…"),
+            Self::Restore { .. } => sentence!("Restore…"),
+            Self::EditBackups { .. } => sentence!("Backup settings"),
+            Self::EditDatabase { .. } => sentence!("Database settings"),
+            Self::RestartDatabase { .. } => sentence!("Rolling restart…"),
+            Self::UpdateApplication { service } => sentence!("Update {name}…", name = service.bare()),
+            Self::GrowFolder { folder, .. } => sentence!("Grow {folder}…", folder),
+
+            Self::ShowStorage => sentence!("Show storage"),
             Self::CheckAgain => sentence!("Check again"),
             Self::ShowChecks => sentence!("Show checks"),
             Self::ShowNotifications => sentence!("Show notifications"),
@@ -248,6 +284,7 @@ impl Problem {
             kind,
             severity: Severity::Warning,
             summary: summary.into(),
+            consequence: None,
             nodes: Vec::new(),
             services: Vec::new(),
             cause: None,
@@ -259,6 +296,7 @@ impl Problem {
             accepted: None,
             planned: false,
             is_difference: false,
+            is_minor: false,
         }
     }
 
@@ -277,6 +315,31 @@ impl Problem {
 
     pub(super) fn agent(self, agent: impl Into<Option<AgentFailure>>) -> Self {
         Self { agent: agent.into(), ..self }
+    }
+
+    pub(super) fn consequence(self, consequence: impl Into<Option<Sentence>>) -> Self {
+        Self { consequence: consequence.into().map(Text::from), ..self }
+    }
+
+    /// The heading, wherever the problem is shown.
+    pub fn title(&self) -> &Text {
+        self.consequence.as_ref().unwrap_or(&self.summary)
+    }
+
+    /// The line below the title. `detail`: the cause, with or without the output of an agent.
+    pub fn reason(&self, detail: Option<&Text>) -> Option<Text> {
+        match (&self.consequence, detail) {
+            (None, _) => detail.cloned(),
+            (Some(_), None) => Some(self.summary.clone()),
+            (Some(_), Some(cause)) => Some(sentence!("{failure}: {cause}", failure = self.summary, cause).into()),
+        }
+    }
+
+    /// The gravest problem has the lowest rank. What leaves time comes after a failover that would not work.
+    pub(super) fn rank(&self) -> impl Ord + use<> {
+        let is_minor = self.is_minor || self.kind == ProblemKind::Upkeep;
+        let kind = if is_minor { self.kind.max(ProblemKind::Failover) } else { self.kind };
+        (std::cmp::Reverse(self.severity), !super::own_link::comes_first(self), kind, self.is_difference, is_minor)
     }
 
     /// The cause without the output of an agent.

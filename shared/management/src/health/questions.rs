@@ -14,9 +14,6 @@ use super::problem::{Problem, ProblemKind};
 use super::survives::survives;
 use super::{Health, why};
 
-/// In the answer for the whole cluster.
-const EXCEPTIONS_MAX: usize = 3;
-
 /// The answers for one service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Readiness {
@@ -117,30 +114,6 @@ impl Health {
             restorable: self.restorable(service),
         };
         status.services.iter().filter(|service| service.is_enabled()).map(answers).collect()
-    }
-
-    /// The answer to "Is it ready?", from the answers of `readiness`.
-    pub fn overall(&self, status: &ClusterStatus, services: &[Readiness]) -> ReadinessAnswer {
-        let has_no = !self.accepted.is_empty() && services.iter().any(|it| it.survives.verdict == ReadinessStatus::No);
-        let mut unless: Vec<Text> = has_no.then(|| sentence!("an accepted risk occurs").into()).into_iter().collect();
-        for case in services.iter().flat_map(|service| &service.survives.unless) {
-            if !unless.contains(case) {
-                unless.push(case.clone());
-            }
-        }
-        if unless.len() > EXCEPTIONS_MAX {
-            let count = unless.split_off(EXCEPTIONS_MAX - 1).len();
-            unless.push(sentence!("one of {count} other exceptions applies", count).into());
-        }
-        let is_exception =
-            |it: &Problem| !unless.is_empty() && (it.is_difference || it.kind == ProblemKind::FencingUntested);
-        let is_open =
-            status.evidence.is_none() || services.iter().any(|it| it.survives.verdict == ReadinessStatus::Unknown);
-        match self.problems.iter().all(is_exception) {
-            false => ReadinessStatus::No.because(&self.headline, None),
-            true if is_open => ReadinessStatus::Unknown.because(&self.headline, None),
-            true => ReadinessAnswer { unless, ..ReadinessStatus::Yes.because(&self.headline, None) },
-        }
     }
 
     fn survives(&self, status: &ClusterStatus, service: &ServiceStatus) -> ReadinessAnswer {

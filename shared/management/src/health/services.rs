@@ -194,9 +194,10 @@ fn down(service: &ServiceStatus) -> Problem {
         _ if service.reason.is_split_brain() => problem("split-brain", is_down)
             .cause(service.reason.sentence())
             .next(sentence!("The services stay disabled, because both sides may have changed their data."))
-            .advice(sentence!(
-                "Check the data, then start each service on the node whose data you keep: clusvcadm -e SERVICE -m NODE"
-            )),
+            .advice(
+                sentence!("Check the data, then start each service on the node whose data you keep.")
+                    .with_command(sentence!("Run:"), "clusvcadm -e SERVICE -m NODE"),
+            ),
         _ if service.keeps_failing => keeps_failing(service),
         _ if service.next_attempt.is_some() => own(is_down)
             .next(sentence!("The cluster tries to start {name} again after a pause.", name))
@@ -209,7 +210,10 @@ fn down(service: &ServiceStatus) -> Problem {
         (ServiceState::Stopped | ServiceState::Recoverable, Some(waits)) => problem(&waits.text(), is_down)
             .cause(waits.sentence())
             .next(sentence!("Waiting services start as soon as the cause is removed."))
-            .advice(sentence!("To see why each node cannot run it, run: clustat --why {name}", name = full_name)),
+            .advice(sentence!("Remove the cause.").with_command(
+                sentence!("To see why each node cannot run it, run:"),
+                format!("clustat --why {full_name}"),
+            )),
         _ => own(is_down).next(sentence!("The cluster is recovering {name}.", name)),
     }
 }
@@ -248,8 +252,10 @@ fn degraded(service: &ServiceStatus) -> Option<Problem> {
         return Some(Problem { nodes: vec![node.clone()], ..problem.since(service.last_transition) });
     }
     if service.partial {
-        let problem = problem(sentence!("{name} is running without some of its resources", name))
-            .advice(sentence!("Remove the cause, then run: clusvcadm -c {name}", name = service.name));
+        let problem = problem(sentence!("{name} is running without some of its resources", name)).advice(
+            sentence!("Remove the cause, then start the missing resources.")
+                .with_command(sentence!("Run:"), format!("clusvcadm -c {}", service.name)),
+        );
         return Some(match &service.failure {
             Some(failure) => {
                 problem.cause(failure_text(failure)).agent(agent_failure(failure, failure.sentence())).since(failure.at)

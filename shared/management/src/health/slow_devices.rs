@@ -24,10 +24,8 @@ pub fn slow_board(device: &FenceInstance, took_ms: u64) -> Option<Sentence> {
 
 /// For a device that cluster.conf has.
 pub fn cipher_advice(device: &FenceInstance) -> Sentence {
-    sentence!(
-        "Set the cipher suite; newer BMCs may need 17 instead. Run: ccs --setfencedev {device} cipher=3",
-        device = shell_word(&device.device)
-    )
+    sentence!("Set the cipher suite to 3; newer BMCs may need 17 instead.")
+        .with_command(sentence!("Run:"), format!("ccs --setfencedev {} cipher=3", shell_word(&device.device)))
 }
 
 /// What rgmanager adds to the status. The query of a method stops at its first power device that reports "on".

@@ -83,8 +83,12 @@ fn node_that_cannot_be_fenced_is_one_problem_with_its_services_its_ricci_and_its
         set(&mut all["services"][2], &json!({ "state": "stopped", "owner": null, "waits_for": depends }));
     });
     let node = NodeName::from("node3");
-    let riccis =
-        [Ricci { node: &node, failure: Some((Time(6), "timed out".into())), silence: UnreachableCause::Unreachable }];
+    let riccis = [Ricci {
+        node: &node,
+        failure: Some((Time(6), "timed out".into())),
+        silence: UnreachableCause::Unreachable,
+        is_booting: false,
+    }];
     let health = evaluate(&status, &riccis, &Records { findings: vec![device_finding("node3")], ..Records::default() });
     assert_eq!(summaries(&health), [(Severity::Error, "2 services are down: node3 cannot be fenced")]);
     let problem = &health.problems[0];
@@ -203,7 +207,7 @@ fn advice_for_a_waiting_database_fits_its_nodes() {
         ("newer-record", 0, "absent", "empty", true, "Bring node2 back."),
         ("first-start", 0, "absent", "empty", true, "Bring node2 back, and the database starts by itself."),
         ("newer-record", 0, "member", "empty", true, "If the database has run on node2,"),
-        ("newer-record", 1, "member", "waiting", true, "To continue now"),
+        ("newer-record", 1, "member", "waiting", true, "The database waits for your decision. To continue now"),
         ("missing-copies", 1, "member", "empty", false, "No instance has data"),
     ] {
         let why = json!({ "cause": cause, "nodes": ["node2"] });
@@ -246,7 +250,12 @@ fn faults_beside_running_services_are_warnings() {
     };
     let health = evaluate(
         &status,
-        &[Ricci { node: &node, failure: Some((Time(6), "refused".into())), silence: UnreachableCause::Refused }],
+        &[Ricci {
+            node: &node,
+            failure: Some((Time(6), "refused".into())),
+            silence: UnreachableCause::Refused,
+            is_booting: false,
+        }],
         &records,
     );
     let expected = [
@@ -514,7 +523,7 @@ fn silence_of_ricci_has_the_advice_of_its_kind() {
         (UnreachableCause::Unreachable, "luci cannot reach node1"),
         (UnreachableCause::Unpaired, "node1 is no longer paired with luci"),
     ] {
-        let riccis = [Ricci { node: &node, failure: Some((Time(6), "why".into())), silence }];
+        let riccis = [Ricci { node: &node, failure: Some((Time(6), "why".into())), silence, is_booting: false }];
         let problems = evaluate(&status, &riccis, &Records::default()).problems;
         assert_eq!((problems[0].summary.as_str(), problems.len()), (headline, 2), "the hazard stays");
         assert_eq!(problems[0].advice.as_ref().unwrap().contains("restart"), silence == UnreachableCause::Refused);
@@ -542,7 +551,7 @@ fn method_that_has_just_fenced_its_node_is_not_untested_before_the_node_returns(
 fn advice_for_lost_data_names_the_commands_that_fit() {
     for (kind, role, term, start, can_restore) in [
         ("postgresql", "empty", 3, "Check that the disks", true),
-        ("postgresql", "empty", 0, "If a rebuild of the cluster has not finished, repeat ccs --rebuildcluster", true),
+        ("postgresql", "empty", 0, "If a rebuild of the cluster has not finished, repeat `ccs --rebuildcluster`", true),
         ("redis", "empty", 0, "Check that the disks", false),
         ("postgresql", "offline", 0, "Bring node2 back.", true),
         ("mariadb", "waiting", 0, "There is other data on node2.", false),
@@ -598,4 +607,132 @@ fn power_off_is_refused_while_a_node_could_not_leave_or_could_not_be_shut_down()
         let said = review(pointer, fields, responding);
         assert!(said.starts_with(expected), "{said}");
     }
+}
+
+/// `web` runs on node1. node2 has other files, and proposes those of `proposed`. `rejecting`: their nginx fails its test.
+fn with_differing_files(proposed: Option<&str>, rejecting: &[&str]) -> Health {
+    let trial = |node: &str| {
+        let state = if rejecting.contains(&node) { "failed" } else { "passed" };
+        let check = json!({ "code": "configuration", "node": node, "subject": "a", "state": state,
+                            "text": { "text": "nginx has tested it" }, "is_certain": true });
+        json!({ "node": node, "at": 5, "is_certain": false, "checks": [check] })
+    };
+    let topic = proposed.map(|from| json!({ "type": "files", "source": { "from": from, "also": "/etc/a b" } }));
+    let alarm = json!({ "kind": "files", "cause": { "id": "node2 has other files" }, "since": 1, "topic": topic,
+                        "remedy": { "id": "Follow the proposal" }, "service": "service:web" });
+    let status = status(|all| {
+        all["nodes"][1]["alarms"] = json!([alarm]);
+        all["services"][2]["evidence"] = json!({ "owner": trial("node1"), "standbys": [trial("node2")] });
+    });
+    evaluate(&status, &[], &Records::default())
+}
+
+#[test]
+fn node_that_cannot_take_over_comes_before_its_differing_files() {
+    let health = with_differing_files(Some("node2"), &["node2"]);
+    let titles = Vec::from_iter(health.problems.iter().map(|problem| problem.title().as_str()));
+    assert_eq!(titles, ["node2 cannot take over web", "web may run with the wrong files after a failover"]);
+    assert_eq!(health.headline, titles[0]);
+    assert_eq!(health.problems[1].reason(None).unwrap(), "node2 has other files");
+    let command = "ccs -h node1 --syncfiles web from=node1 also='/etc/a b'";
+    assert!(health.problems.iter().all(|it| it.advice.as_ref().unwrap().ends_with(command)), "{health:#?}");
+}
+
+#[test]
+fn remedy_never_uses_files_that_a_server_has_rejected() {
+    for (proposed, rejecting, used, is_followed) in [
+        (Some("node2"), &[][..], Some("node2"), true),
+        (Some("node1"), &["node2"], Some("node1"), true),
+        (Some("node2"), &["node2"], Some("node1"), false),
+        (Some("node1"), &["node1"], Some("node2"), false),
+        (Some("node2"), &["node1", "node2"], None, false),
+        // The alarm of an earlier release.
+        (None, &["node2"], Some("node1"), false),
+        (None, &[], None, true),
+    ] {
+        let health = with_differing_files(proposed, rejecting);
+        for problem in &health.problems {
+            let offered = problem.remedies.iter().find_map(|remedy| match remedy {
+                Remedy::UseFiles { source, .. } => Some(source.from.as_str()),
+                _ => None,
+            });
+            assert_eq!(offered, used, "{proposed:?} {rejecting:?}");
+        }
+        let advice = health.problems.last().and_then(|problem| problem.advice.as_ref()).unwrap();
+        assert_eq!(*advice == "Follow the proposal", is_followed, "{proposed:?} {rejecting:?}");
+    }
+}
+
+#[test]
+fn new_database_is_planned_work_until_its_first_start_fails() {
+    let failure = json!({ "at": 1, "node": "node1", "resource": "database:db", "operation": "start", "output": "" });
+    for (failure, expected) in
+        [(Value::Null, (Severity::Warning, "db has not started yet")), (failure, (Severity::Error, "db is down"))]
+    {
+        let status = status(|all| {
+            let why = json!({ "cause": "first-start", "nodes": ["node1", "node2"] });
+            let waits = json!({ "code": "database", "why": why });
+            all["services"][0]["database"] = json!({ "name": "db", "kind": "postgresql", "mode": "sync", "term": 0,
+                "protection": "no-primary", "waits_for": why, "can_accept_loss": true, "copies": [] });
+            let new = json!({ "state": "stopped", "owner": null, "waits_for": waits, "failure": failure });
+            set(&mut all["services"][0], &new);
+            all["evidence"] = json!({ "tasks": [{ "id": "1", "title": "Creating the service db in alpha",
+                                                  "origin": "root", "since": 5, "is_running": true }] });
+        });
+
+        let work = TaskActivity::of_marks(&status).unwrap();
+        let health = evaluate(&status, &[], &Records::default()).during(&work);
+        assert_eq!(summaries(&health), [expected]);
+        assert_eq!(health.headline == "New database: making the replicas of db", expected.0 == Severity::Warning);
+    }
+}
+
+#[test]
+fn booting_node_needs_no_action() {
+    let status = status(|all| all["nodes"][2]["member"] = "absent".into());
+    let node = NodeName::from("node3");
+    for (is_booting, summary) in [(true, "node3 is booting"), (false, "The cluster software is not running on node3")] {
+        let riccis = [Ricci { node: &node, failure: None, silence: UnreachableCause::Refused, is_booting }];
+        let health = evaluate(&status, &riccis, &Records::default());
+        assert_eq!((health.headline.as_str(), health.problems[0].advice.is_none()), (summary, is_booting));
+    }
+}
+
+#[test]
+fn slow_fence_device_offers_its_settings() {
+    let hazard = json!({ "code": "slow-fence-device", "node": "node1", "object": "",
+                         "problem": { "text": "bmc1 is slow" }, "advice": { "text": "Set cipher=3" } });
+    let method = json!({ "node": "node1", "method": "m", "devices": "bmc1", "state": "answered", "took_ms": 10_300 });
+    let status = status(|all| all["evidence"] = json!({ "hazards": [hazard], "fencing": [method] }));
+    let health = evaluate(&status, &[], &Records::default());
+    assert_eq!(health.headline, "A failover takes longer than necessary");
+    assert_eq!(health.problems[0].remedies[0], Remedy::EditFenceDevice { device: "bmc1".into() });
+}
+
+#[test]
+fn cluster_is_ready_only_without_problems_and_without_a_no() {
+    let answer = |fault: Option<&str>, is_untested: bool, accepted: &[&str]| {
+        let status = status(|all| {
+            let trial = json!({ "node": "node2", "at": 5, "is_certain": true,
+                                "fault": fault.map(|text| json!({ "text": text })) });
+            all["services"].as_array_mut().unwrap().truncate(1);
+            all["services"][0]["evidence"] = json!({ "is_predicted": true, "standbys": [trial] });
+            all["evidence"] =
+                json!({ "fencing": [{ "node": "node1", "method": "m", "devices": "a", "state": "armed" }] });
+        });
+        let method = UnprovenMethod { node: "node1".into(), method: "m".into(), failed_at: None };
+        let acceptance = Acceptance { by: "anna".into(), reason: "lab".into(), until: Time(9000) };
+        let records = Records {
+            unproven: is_untested.then_some(method).into_iter().collect(),
+            acceptances: accepted.iter().map(|key| ((*key).to_owned(), acceptance.clone())).collect(),
+            ..Records::default()
+        };
+        let answer = evaluate(&status, &[], &records).answer(Some(&status));
+        (answer.verdict, answer.unless.len())
+    };
+    assert_eq!(answer(None, false, &[]), (ClusterVerdict::Ready, 0));
+    assert_eq!(answer(None, true, &[]), (ClusterVerdict::Unproven, 0));
+    assert_eq!(answer(None, true, &["fencing-untested/node1"]), (ClusterVerdict::Ready, 1));
+    assert_eq!(answer(Some("no disk"), true, &[]), (ClusterVerdict::NotReady, 0));
+    assert_eq!(answer(Some("no disk"), false, &["failover/service:db/node2"]), (ClusterVerdict::AcceptedRisk, 0));
 }

@@ -8,14 +8,14 @@ use model::sentence;
 use model::sentence::{Sentence, Text};
 use model::status::{
     AlarmKind, CheckCode, CheckResult, CheckState, ClientCheckState, ClusterStatus, Command, FenceEvidence, FenceState,
-    Hazard, NodeTrial, ServiceEvidence, ServiceStatus, UNSERVED_LIMIT_MS, with_password_advice,
+    Hazard, NodeTrial, Reason, ServiceEvidence, ServiceStatus, UNSERVED_LIMIT_MS,
 };
 use model::survival::{WeakPoint, WeakPointCause};
 
 use super::problem::{Problem, ProblemKind, Remedy, Severity};
 use super::questions::{ReadinessStatus, served};
 use super::survives::{blocking_method, survives};
-use super::{Records, is_down};
+use super::{Records, consequences, is_down};
 use crate::formats::commands;
 use crate::health::checks::Check;
 
@@ -28,7 +28,7 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     }
     found.extend(silent_methods(status, records, known));
     let hazards = status.evidence.iter().flat_map(|evidence| &evidence.hazards).map(Hazard::check);
-    found.extend(hazards.map(|check| of_check(&check, &check.text).remedies([Remedy::CheckAgain])));
+    found.extend(hazards.map(|check| of_hazard(status, &check)));
     found.dedup_by(|one, other| one.key == other.key);
 
     // The same holds for the standbys of a service that is down.
@@ -137,8 +137,10 @@ fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
         sentence!("{name} is enabled but not available", name),
     );
     let advice = match &service.owner {
-        Some(node) => sentence!("To see what it waits for, run on {node}: clustat -l; systemctl list-jobs", node),
-        None => sentence!("Start it, or disable it if it is meant to stay down. See: clustat --diagnose {word}", word),
+        Some(node) => sentence!("Find out what it waits for.")
+            .with_command(sentence!("Run on {host}:", host = node), "clustat -l; systemctl list-jobs"),
+        None => sentence!("Start it, or disable it if it is meant to stay down.")
+            .with_command(sentence!("To find the cause, run:"), format!("clustat --diagnose {word}")),
     };
     let start = (service.state == ServiceState::Stopped).then(|| Remedy::Start { service: service.name.clone() });
     // An operator has stopped it, or it may well be answering.
@@ -156,6 +158,16 @@ fn of_check(check: &CheckResult, summary: impl Into<Text>) -> Problem {
     Problem { nodes: vec![check.node.clone()], advice: check.advice.clone(), ..problem }
 }
 
+fn of_hazard(status: &ClusterStatus, check: &CheckResult) -> Problem {
+    let methods = status.evidence.iter().flat_map(|evidence| &evidence.fencing);
+    let slow = methods.filter(|it| it.node == check.node && check.code == CheckCode::SlowFenceDevice);
+    let device = slow.max_by_key(|it| it.took_ms).and_then(|it| it.devices.split(", ").next());
+    of_check(check, &check.text)
+        .consequence(consequences::of_hazard(check))
+        .remedies(device.map(|device| Remedy::EditFenceDevice { device: device.to_owned() }))
+        .remedies([Remedy::CheckAgain])
+}
+
 fn silent(evidence: &FenceEvidence) -> Problem {
     let FenceEvidence { node, by, .. } = evidence;
     let check = evidence.check();
@@ -164,10 +176,14 @@ fn silent(evidence: &FenceEvidence) -> Problem {
     of_check(&check, sentence!("{by} may be unable to fence {node}", by, node))
         .cause(check.text)
         .next(sentence!("Further queries wait up to 6 hours, because failed logins can lock the account."))
-        .advice(with_password_advice(
-            &evidence.devices,
-            sentence!("Check its power, address and password. Then run on {by}: fence_node -S -v {word}", by, word),
-        ))
+        .advice(
+            sentence!("Check the power, network, address and login of {device}.", device = evidence.devices)
+                .with_command(
+                    sentence!("If the password has changed, enter the new one:"),
+                    format!("ccs --setfencedev {} password=PASSWORD", shell_word(evidence.devices.replace(", ", ","))),
+                )
+                .with_command(sentence!("Then run on {by}:", by), format!("fence_node -S -v {word}")),
+        )
         .remedies(evidence.devices.split(", ").map(|device| Remedy::EditFenceDevice { device: device.to_owned() }))
         .remedies([Remedy::CheckAgain])
 }
@@ -238,11 +254,12 @@ fn of_trial(service: &ServiceStatus, trial: &NodeTrial, is_accepted: impl Fn(&st
         let node = &check.node;
         let advice = check.advice.clone().unwrap_or_else(|| {
             Text::from(match (check.code, check.state) {
-                (CheckCode::LastStart, _) => sentence!(
-                    "Remove the cause on {node}. Then start the service there: {command}",
-                    node,
-                    command = commands::of_request(&Command::move_to(service.name.clone(), node.clone()))
-                ),
+                (CheckCode::LastStart, _) => {
+                    sentence!("Remove the cause on {node}, then start the service there.", node).with_command(
+                        sentence!("Run:"),
+                        commands::of_request(&Command::move_to(service.name.clone(), node.clone())),
+                    )
+                }
                 (_, CheckState::Differs) => sentence!("Configure both nodes the same way, or accept this difference."),
                 _ => sentence!("Remove the cause on {node}; the node retries by itself.", node),
             })
@@ -257,6 +274,7 @@ fn of_trial(service: &ServiceStatus, trial: &NodeTrial, is_accepted: impl Fn(&st
             remedies: vec![remedy],
             services: vec![service.name.clone()],
             is_difference: check.state == CheckState::Differs,
+            is_minor: !check.is_certain,
             ..of_check(&check, summary(service, &check)).cause(check.text).advice(advice)
         }
     };
@@ -282,13 +300,19 @@ fn weak_point(status: &ClusterStatus, subject: &str, point: WeakPoint) -> Proble
         1 => point.summary(),
         count => sentence!("{count} services would not survive the loss of their node", count),
     };
-    let advice = match (&point.cause, status.nodes.iter().find(|node| node.standby)) {
+    let (advice, remedy) = match (&point.cause, status.nodes.iter().find(|node| node.standby)) {
         (WeakPointCause::NoOtherNode { .. }, Some(idle)) => {
-            sentence!("{node} is in standby. To end that, run: clusvcadm --unstandby {node}", node = idle.name)
+            let advice = sentence!("{node} is in standby.", node = idle.name)
+                .with_command(sentence!("To end that, run:"), format!("clusvcadm --unstandby {}", idle.name));
+            (advice, Some(Remedy::EndStandby { node: idle.name.clone() }))
         }
-        _ => point.remedy(),
+        (WeakPointCause::Blocked { reason: Reason::Frozen }, _) => {
+            (point.remedy(), point.services.first().map(|service| Remedy::Unfreeze { service: service.clone() }))
+        }
+        _ => (point.remedy(), None),
     };
-    let problem = Problem::new(ProblemKind::WeakPoint, subject, summary).cause(point.why()).advice(advice);
+    let problem =
+        Problem::new(ProblemKind::WeakPoint, subject, summary).cause(point.why()).advice(advice).remedies(remedy);
     Problem { services: point.services, ..problem }
 }
 
@@ -298,7 +322,8 @@ fn missing(status: &ClusterStatus, service: &ServiceStatus) -> Option<Problem> {
     let summary = sentence!("It is unknown whether services would survive the loss of {node}", node);
     let advice = match service.evidence.as_ref()?.unfinished() {
         Some(CheckResult { node, .. }) => sentence!("Remove the cause on {node}; the node retries by itself.", node),
-        None => sentence!("Upgrade nodes with an older release, and test fencing. Then run: clustat --ready --try"),
+        None => sentence!("Upgrade nodes with an older release, and test fencing.")
+            .with_command(sentence!("Then run:"), "clustat --ready --try"),
     };
     Some(
         Problem::of_node(ProblemKind::NoEvidence, node, summary)
@@ -321,11 +346,12 @@ fn untested_backups(service: &ServiceStatus, known: &[Problem]) -> Option<Proble
     let problem = Problem::new(ProblemKind::NoEvidence, &format!("{}/restore", service.name), summary);
     let problem = match backup.tests_weekly {
         Some(_) => problem.next(sentence!("A replica tests a restore after the first backup.")),
-        None => problem.advice(sentence!(
-            "Turn on weekly tests, or decline them with test=off: ccs -h {node} --setbackup {name} test=weekly",
-            node,
-            name
-        )),
+        None => problem
+            .advice(sentence!("Turn on weekly test restores, or decline them.").with_command(
+                sentence!("Run this, or the same with test=off:"),
+                format!("ccs -h {node} --setbackup {name} test=weekly"),
+            ))
+            .remedies([Remedy::EditBackups { service: service.name.clone() }]),
     };
     Some(Problem { services: vec![service.name.clone()], ..problem })
 }

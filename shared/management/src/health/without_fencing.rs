@@ -38,8 +38,11 @@ pub(super) fn lost_node(usual: Problem, node: &NodeStatus, fencing: &FencingStat
     let problem = Problem::of_node(ProblemKind::NodeFailed, name, summary).since(fencing.since);
     let advice = fencing.advice_without_fencing(name);
     let own = || status.services.iter().filter(|it| it.owner.as_ref().or(it.last_owner.as_ref()) == Some(name));
-    if let Some((why, remedy)) = own().filter(|it| is_down(it)).find_map(|it| held_by_operator(it, status)) {
-        return problem.cause(sentence!("Recovery is blocked: {reason}.", reason = why)).advice(remedy);
+    if let Some((why, advice, remedy)) = own().filter(|it| is_down(it)).find_map(|it| held_by_operator(it, status)) {
+        return problem
+            .cause(sentence!("Recovery is blocked: {reason}.", reason = why))
+            .advice(advice)
+            .remedies([remedy]);
     }
     if !fencing_is_impossible(node) {
         let remedies = usual.remedies.into_iter().filter(|it| matches!(it, Remedy::EditFenceDevice { .. }));
@@ -47,7 +50,10 @@ pub(super) fn lost_node(usual: Problem, node: &NodeStatus, fencing: &FencingStat
         return if usual.advice.is_some() { problem.advice(advice) } else { problem.next(advice) };
     }
     if node.online {
-        return problem.advice(sentence!("Run on {name}: systemctl start rgmanager", name));
+        return problem.advice(
+            sentence!("Start rgmanager on {name}.", name)
+                .with_command(sentence!("Run on {host}:", host = name), "systemctl start rgmanager"),
+        );
     }
     if !answering.is_empty() {
         return problem
@@ -64,18 +70,25 @@ pub(super) fn lost_node(usual: Problem, node: &NodeStatus, fencing: &FencingStat
 }
 
 /// What an operator has set that keeps the service from failing over, and how to end it.
-fn held_by_operator(service: &ServiceStatus, status: &ClusterStatus) -> Option<(Sentence, Sentence)> {
+fn held_by_operator(service: &ServiceStatus, status: &ClusterStatus) -> Option<(Sentence, Sentence, Remedy)> {
     let reason = service.waits_for.as_ref()?;
+    let run = sentence!("Run:");
     match reason {
-        Reason::Frozen => Some((
-            reason.sentence(),
-            sentence!("To let {name} fail over, run: clusvcadm -U {name}", name = service.name.bare()),
-        )),
-        Reason::Locked => Some((reason.sentence(), sentence!("To let the services fail over, run: clusvcadm -u"))),
+        Reason::Frozen => {
+            let name = service.name.bare();
+            let advice = sentence!("To let {name} fail over, unfreeze it.", name)
+                .with_command(run, format!("clusvcadm -U {name}"));
+            Some((reason.sentence(), advice, Remedy::Unfreeze { service: service.name.clone() }))
+        }
+        Reason::Locked => {
+            let advice = sentence!("To let the services fail over, unlock them.").with_command(run, "clusvcadm -u");
+            Some((reason.sentence(), advice, Remedy::Unlock))
+        }
         Reason::NoNodeAllowed => {
             let name = &status.nodes.iter().find(|node| node.online && node.standby)?.name;
-            let remedy = sentence!("To let {name} take over, run: clusvcadm --unstandby {name}", name);
-            Some((sentence!("{name} is in standby", name), remedy))
+            let advice = sentence!("To let {name} take over, end its standby mode.", name)
+                .with_command(run, format!("clusvcadm --unstandby {name}"));
+            Some((sentence!("{name} is in standby", name), advice, Remedy::EndStandby { node: name.clone() }))
         }
         _ => None,
     }
@@ -140,11 +153,12 @@ pub(super) fn no_quorum(usual: Problem, status: &ClusterStatus) -> Problem {
             .cause(sentence!("{^text}.", text = AddressReason::StillAnswers.sentence(other)))
             .advice(sentence!("Repair the network between the nodes. If {name} hangs, power it off.", name = other))
     } else if *standby {
-        problem.cause(sentence!("{^text}.", text = sentence!("{name} is in standby", name))).advice(sentence!(
-            "Power on {other}. If it will not return, run: cman_tool expected -e 1; clusvcadm --unstandby {name}",
-            other,
-            name
-        ))
+        problem.cause(sentence!("{^text}.", text = sentence!("{name} is in standby", name))).advice(
+            sentence!("Power on {other}.", other).with_command(
+                sentence!("If it will not return, run:"),
+                format!("cman_tool expected -e 1; clusvcadm --unstandby {name}"),
+            ),
+        )
     } else {
         problem.advice(sentence!("Power on {name} and start its cluster software.", name = other))
     };
@@ -215,15 +229,15 @@ mod tests {
     #[test]
     fn cluster_is_ready_and_names_the_hanging_owner_unless_a_client_check_detects_it() {
         let (status, health) = judge(healthy());
-        let answer = health.overall(&status, &health.readiness(&status));
-        assert_eq!((answer.verdict, answer.exception()), (ReadinessStatus::Yes, None));
+        let answer = health.answer(Some(&status));
+        assert_eq!((answer.verdict, answer.exception()), (crate::health::ClusterVerdict::Ready, None));
         assert!(health.problems.is_empty() && caveat(&status).is_some());
 
         let mut unchecked = healthy();
         unchecked["services"][0]["evidence"]["misses_hanging_owner"] = true.into();
         let (status, health) = judge(unchecked);
-        let answer = health.overall(&status, &health.readiness(&status));
-        assert_eq!(answer.verdict, ReadinessStatus::Yes);
+        let answer = health.answer(Some(&status));
+        assert_eq!(answer.verdict, crate::health::ClusterVerdict::Ready);
         assert!(answer.exception().unwrap().starts_with("unless node1 hangs"));
     }
 

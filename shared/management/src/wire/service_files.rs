@@ -8,6 +8,7 @@ use model::ids::{NodeName, ServiceName, Time};
 use model::rhel6_text::shell_word;
 use model::sentence;
 use model::sentence::Text;
+use model::status::FileSource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -143,6 +144,11 @@ pub fn file_list(paths: &[String]) -> Text {
 
 /// The command that gives all nodes the files of one.
 pub fn sync_command(service: &ServiceName, from: &NodeName) -> String {
+    source_command(service, &FileSource::of(from))
+}
+
+pub fn source_command(service: &ServiceName, source: &FileSource) -> String {
     let name = service.as_str().strip_prefix("service:").unwrap_or(service.as_str());
-    format!("ccs -h {from} --syncfiles {} from={from}", shell_word(name), from = shell_word(from))
+    let fields = Vec::from_iter(source.fields().map(|(key, value)| format!("{key}={}", shell_word(value))));
+    format!("ccs -h {} --syncfiles {} {}", shell_word(&source.from), shell_word(name), fields.join(" "))
 }

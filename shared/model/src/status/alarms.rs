@@ -34,9 +34,43 @@ pub enum AlarmTopic {
     FenceMethod { method: String },
     /// The watchdog of the node cannot be armed.
     Watchdog,
+    /// Files differ, and the remedy copies these to all nodes.
+    Files { source: FileSource },
+    /// A replicated folder is running out of space.
+    FolderSpace { folder: String },
     /// A topic of a later release.
     #[serde(other)]
     Other,
+}
+
+/// The files that all nodes are to get. The fields are those of `ccs --syncfiles`; an empty one has its default.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FileSource {
+    pub from: NodeName,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub paths: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub version: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub also: String,
+}
+
+impl FileSource {
+    /// The present files of a node.
+    pub fn of(node: &NodeName) -> Self {
+        Self { from: node.clone(), paths: String::new(), version: String::new(), also: String::new() }
+    }
+
+    /// The fields that are set.
+    pub fn fields(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let all = [
+            ("from", self.from.as_str()),
+            ("paths", self.paths.as_str()),
+            ("version", self.version.as_str()),
+            ("also", self.also.as_str()),
+        ];
+        all.into_iter().filter(|(_, value)| !value.is_empty())
+    }
 }
 
 /// The command that repairs the fault of an alarm.

@@ -1,6 +1,7 @@
 //! Status of a cluster as seen by one member. The engine creates it; the control socket, ricci and luci pass it on
 //! unchanged; `clustat` and the console display it. Values that can be unknown are optional.
 
+mod advice;
 mod alarms;
 mod backups;
 mod checks;
@@ -30,7 +31,8 @@ use crate::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, ServiceName,
 use crate::sentence;
 use crate::sentence::Sentence;
 
-pub use alarms::{Alarm, AlarmKind, AlarmRepair, AlarmTopic};
+pub use advice::{AdvisedCommand, FULL_OUTPUT, TextParts, with_full_output};
+pub use alarms::{Alarm, AlarmKind, AlarmRepair, AlarmTopic, FileSource};
 pub use backups::{BackupFailure, BackupStatus, OpenRestore, RestorablePeriod, RestoreTest, StoredBackup};
 pub use checks::{CheckCode, CheckResult, CheckRow, CheckSeverity, CheckState, Prober, trial_key};
 pub use client_checks::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};

@@ -137,7 +137,8 @@ impl<'a> Observers<'a> {
         ensure!(client.ok() == served, "the client: {client:?}; {told}");
 
         let headline = body["sentence"].as_str().context("a headline")?;
-        ensure!(words.is_none() || headline == summary, "the headline is {headline}: {told}");
+        let title = text(first.get("consequence").unwrap_or(&first["summary"]));
+        ensure!(words.is_none() || headline == title, "the headline is {headline}: {told}");
         let shows = async |page: &str| -> Result<bool> {
             Ok(unescape(&text_of(&self.console.page(page).await?.html)).contains(headline))
         };

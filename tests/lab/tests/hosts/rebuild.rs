@@ -183,7 +183,7 @@ fn two_commands_bring_back_the_page_and_every_archived_row() {
     assert_eq!(page(hosts, "/hello").as_deref(), Some("hello"));
     assert!(!hosts.run(OUTSIDER, &story.query("select 1")).0, "an empty database serves");
     println!("{}", hosts.run(1, "clustat --problems; clustat --why db").1);
-    hosts.shows(1, "clustat --problems", "repeat ccs --rebuildcluster");
+    hosts.shows(1, "clustat --problems", "repeat `ccs --rebuildcluster`");
     hosts.sh(OUTSIDER, &format!("mv -T {REPOSITORY}.away {REPOSITORY}"));
     for moment in [format!("[ -e {DATA}.restored ]"), "grep -q 'saved on all members' /root/said".to_owned()] {
         hosts.sh(

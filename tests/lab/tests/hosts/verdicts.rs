@@ -153,7 +153,7 @@ impl Site {
         self.apply(&format!("repair_{name}"));
         // Only a start that works ends the problem of one that has failed.
         let said = self.verdict();
-        if said.starts_with("No problems.") {
+        if !said.lines().any(|line| ["Error: ", "Warning: ", "Planned: "].iter().any(|word| line.starts_with(word))) {
             return Ok("green".into());
         }
         for service in ["web", "shop"].into_iter().filter(|it| said.contains(&format!("{it}/node2/last-start-"))) {

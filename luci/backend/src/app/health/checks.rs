@@ -20,6 +20,9 @@ const STEP_MINUTES: i64 = 37;
 /// A cluster that was checked or added this recently skips one night.
 const PAUSE_MS: i64 = 6 * 3600 * 1000;
 
+/// Opening the page repeats incomplete checks at most this often.
+const INCOMPLETE_MS: i64 = 5 * 60 * 1000;
+
 /// Result of one check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "kebab-case")]
@@ -46,6 +49,16 @@ impl Checks {
         self.schedule.as_ref().is_some_and(|schedule| schedule.due_at <= now)
     }
 
+    /// Whether the checks have not run, not lately, or not completely. A repetition would query the fence devices, so
+    /// it waits while one of them fails: wrong logins can lock its account.
+    pub fn are_missing(&self, now: i64) -> bool {
+        let Some(ended_at) = self.schedule.as_ref().and_then(|schedule| schedule.ended_at) else { return true };
+        let open = || self.findings.iter().filter(|one| one.ended_at.is_none()).map(|one| &one.finding);
+        let is_incomplete = open().any(|finding| finding.severity == Severity::Unknown)
+            && !open().any(|finding| finding.is_of_device() && finding.severity != Severity::Unknown);
+        now - ended_at > if is_incomplete { INCOMPLETE_MS } else { OLD_MS }
+    }
+
     /// Findings of the last check, worst first.
     pub fn present(&self, check: Check) -> Vec<&StoredFinding> {
         let mut present: Vec<&StoredFinding> =
@@ -54,9 +67,12 @@ impl Checks {
         present
     }
 
+    pub fn have_results(&self, now: i64) -> bool {
+        self.schedule.as_ref().and_then(|schedule| schedule.ended_at).is_some_and(|at| now - at <= OLD_MS)
+    }
+
     pub fn state(&self, check: Check, now: i64) -> State {
-        let ended_at = self.schedule.as_ref().and_then(|schedule| schedule.ended_at);
-        if ended_at.is_none_or(|at| now - at > OLD_MS) {
+        if !self.have_results(now) {
             return State::Unknown;
         }
         match self.present(check).first().map(|one| one.finding.severity) {
@@ -104,11 +120,12 @@ fn take_news(findings: &mut [StoredFinding], told: NotificationState) -> Vec<Fin
         NotificationState::Over => one.told == NotificationState::Begun && one.ended_at.is_some(),
     };
     let news = findings.iter_mut().filter(|one| is_news(one));
-    news.map(|one| {
+    let mut news = Vec::from_iter(news.map(|one| {
         one.told = told;
         one.finding.clone()
-    })
-    .collect()
+    }));
+    news.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+    news
 }
 
 impl App {
@@ -121,6 +138,22 @@ impl App {
     /// Checks a cluster now.
     pub async fn request_checks(&self, who: &Principal, cluster: &Cluster) -> Result<(), AppError> {
         self.audit(who, Some(&cluster.name), "check-cluster", &cluster.name, "", "requested").await?;
+        self.start_checks(cluster).await
+    }
+
+    /// Starts the checks early if they have no result, for anybody who looks at them: they only read, and would run
+    /// anyway. During a failure they would only repeat that failure.
+    pub async fn start_missing_checks(&self, cluster: &Cluster) -> Result<(), AppError> {
+        let checks = self.checks(cluster).await?;
+        let now = clock::now_ms();
+        let is_disturbed = self.watchers.snapshot_or_unknown(cluster).health().is_disturbed();
+        if checks.are_missing(now) && !checks.is_running(now) && !is_disturbed {
+            self.start_checks(cluster).await?;
+        }
+        Ok(())
+    }
+
+    async fn start_checks(&self, cluster: &Cluster) -> Result<(), AppError> {
         self.repo.schedule_check(cluster.id, clock::now_ms()).await?;
         self.check_requested.notify_one();
         self.touch(cluster.id);
@@ -216,6 +249,21 @@ mod tests {
             told.push((begun.len(), over.len()));
         }
         assert_eq!(told, [(1, 0), (0, 0), (0, 0), (0, 0), (0, 1), (0, 0)]);
+    }
+
+    #[test]
+    fn page_repeats_only_missing_checks_and_never_a_failing_login() {
+        let checked = |found: Vec<Finding>| Checks {
+            schedule: Some(Schedule { due_at: i64::MAX, ended_at: Some(0) }),
+            findings: merge(Vec::new(), found, 0),
+        };
+        let gap = finding(Check::Disk, "n1", Severity::Unknown);
+        let device = Finding { subject: "power 0".into(), ..finding(Check::Fencing, "n2", Severity::Error) };
+        assert!(Checks::default().are_missing(0));
+        assert!(!checked(Vec::new()).are_missing(OLD_MS) && checked(Vec::new()).are_missing(OLD_MS + 1));
+        assert!(!checked(vec![gap.clone()]).are_missing(INCOMPLETE_MS));
+        assert!(checked(vec![gap.clone()]).are_missing(INCOMPLETE_MS + 1));
+        assert!(!checked(vec![gap, device]).are_missing(INCOMPLETE_MS + 1));
     }
 
     #[test]

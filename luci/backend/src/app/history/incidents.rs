@@ -8,6 +8,7 @@ use crate::clock;
 use crate::incidents::{BATCH, Incident, Progress, ScanResult, Timing};
 use crate::repo::RepoError;
 use crate::repo::clusters::Cluster;
+use crate::repo::health::drills::{Drill, DrillTarget};
 use crate::repo::history::event_kinds;
 use crate::repo::history::events::Event;
 use crate::repo::history::incidents::{IncidentChanges, StoredIncident};
@@ -21,6 +22,25 @@ const RECENT_MS: i64 = 24 * 3600 * 1000;
 /// Rounds of one pass: more batches than a cluster can have.
 const ROUNDS_MAX: usize = 1_000;
 
+const DRILLS_MAX: i64 = 100;
+/// An incident begins at the last sign of life, and by the clock of a node.
+const BEFORE_DRILL_MS: i64 = 30_000;
+
+fn has_caused(drill: &Drill, incident: &Incident) -> bool {
+    let Some(caused_at) = drill.caused_at else { return false };
+    let is_during = (caused_at - BEFORE_DRILL_MS..=drill.ended_at.unwrap_or(i64::MAX)).contains(&incident.from)
+        && incident.until.is_none_or(|until| until >= caused_at);
+    is_during
+        && match &drill.report.target {
+            DrillTarget::Node(node) => {
+                !incident.losses.is_empty() && incident.losses.iter().all(|it| it.requested && it.node == node.as_str())
+            }
+            DrillTarget::Service(service) => {
+                incident.losses.is_empty() && incident.outages.iter().any(|it| it.service == service.as_str())
+            }
+        }
+}
+
 impl App {
     /// The incidents of the latest events and of the last day, newest first.
     pub async fn recent_incidents(&self, cluster: &Cluster) -> Result<Vec<Incident>, AppError> {
@@ -30,7 +50,8 @@ impl App {
         if cached.is_none() {
             let oldest = self.latest_events(cluster).await?.last().map_or(now, |event| event.at);
             let since = oldest.min(now - RECENT_MS);
-            *cached = Some(parsed(&self.repo.incidents_since(cluster.id, since, RECENT_MAX).await?));
+            let incidents = parsed(&self.repo.incidents_since(cluster.id, since, RECENT_MAX).await?);
+            *cached = Some(self.with_drills(cluster, incidents).await?);
         }
         Ok(as_of(cached.clone().unwrap_or_default(), now))
     }
@@ -43,7 +64,18 @@ impl App {
     /// The incidents to which these events can belong, newest first.
     pub async fn incidents_of(&self, cluster: &Cluster, shown: &[Event]) -> Result<Vec<Incident>, AppError> {
         let ids: Vec<i64> = shown.iter().map(|event| event.id).collect();
-        Ok(as_of(parsed(&self.repo.incidents_around(cluster.id, &ids).await?), clock::now_ms()))
+        let incidents = parsed(&self.repo.incidents_around(cluster.id, &ids).await?);
+        Ok(as_of(self.with_drills(cluster, incidents).await?, clock::now_ms()))
+    }
+
+    async fn with_drills(&self, cluster: &Cluster, mut incidents: Vec<Incident>) -> Result<Vec<Incident>, AppError> {
+        if !incidents.is_empty() {
+            let drills = self.repo.drills(cluster.id, DRILLS_MAX).await?;
+            for incident in &mut incidents {
+                incident.is_drill = drills.iter().any(|drill| has_caused(drill, incident));
+            }
+        }
+        Ok(incidents)
     }
 
     /// The latest events that tell of outages, newest first.

@@ -1,10 +1,10 @@
 //! Queues notifications about problems that are neither part of an incident nor findings of a check: a cluster or ricci
 //! that does not respond, a missing quorum device, an alarm of a node. Each is reported once, and once more at its end.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use management::health::{Health, Problem, ProblemKind};
+use management::health::{Acceptance, Health, Problem, ProblemKind, risks_of_checks};
 use model::ids::ServiceName;
 use model::status::ClusterStatus;
 
@@ -106,6 +106,13 @@ fn have_open_outages(services: &[ServiceName], incidents: &[Incident]) -> bool {
     services.iter().all(|name| open.iter().any(|outage| outage.service.as_str() == name.as_str()))
 }
 
+/// An accepted problem has the key of its acceptance, which can cover all results of a service on a node.
+fn acceptance_of<'a>(key: &str, accepted: &'a [Problem]) -> Option<&'a Acceptance> {
+    let covers =
+        |one: &&Problem| key.strip_prefix(&one.key).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+    accepted.iter().find(covers)?.accepted.as_ref()
+}
+
 /// Runs until luci stops.
 pub async fn run(app: App) {
     let mut reporter = Reporter::default();
@@ -151,14 +158,17 @@ impl ObservedProblems {
         ReportedProblem {
             name: problem.key.clone(),
             severity: severity_of(problem),
-            summary: problem.summary.to_string(),
+            summary: problem.title().to_string(),
             since_at: problem.since.map_or(first_seen, |since| clock::ms(since).min(first_seen)),
         }
     }
 
     async fn report(&mut self, app: &App, cluster: &Cluster, channels: &[Channel], now: i64) -> Result<(), AppError> {
         let snapshot = app.watchers.snapshot_or_unknown(cluster);
-        let Health { mut problems, work, .. } = snapshot.health();
+        let Health { mut problems, accepted, work, .. } = snapshot.health();
+        // A problem also remains while it needs no action, or waits behind a graver result of the same node.
+        let behind = snapshot.live().map(risks_of_checks).unwrap_or_default();
+        let remaining = BTreeSet::from_iter(problems.iter().map(|one| one.key.clone()).chain(behind));
         // These hide other problems, which therefore cannot count as solved.
         let hides = |one: &Problem| {
             matches!(
@@ -185,8 +195,10 @@ impl ObservedProblems {
             let service = checked_service(key).and_then(|name| snapshot.live()?.service(&ServiceName::parse(name)));
             service.is_some_and(|service| !has_no_failing_checks(service))
         };
-        let is_over =
-            |one: &ReportedProblem| !is_obscured && !self.since.contains_key(&one.name) && !is_unanswered(&one.name);
+        let is_over = |one: &ReportedProblem| {
+            acceptance_of(&one.name, &accepted).is_some()
+                || !(is_obscured || remaining.contains(&one.name) || is_unanswered(&one.name))
+        };
         let (mut over, mut reported): (Vec<_>, Vec<_>) =
             app.repo.reported_problems(cluster.id).await?.into_iter().partition(is_over);
         let work = app.repo.planned_work(cluster.id).await?;
@@ -210,11 +222,18 @@ impl ObservedProblems {
             let takers: Vec<ChannelId> = takers.map(|channel| channel.id).collect();
             let begun = begun.iter().filter(|(_, record)| record.severity == severity);
             let (begun, records): (Vec<&Problem>, Vec<_>) = begun.map(|(problem, record)| (*problem, record)).unzip();
-            let over = Vec::from_iter(over.iter().filter(|one| one.severity == severity));
-            let summaries = Vec::from_iter(over.iter().map(|one| one.summary.as_str()));
+            let over = over.iter().filter(|one| one.severity == severity);
+            let (risks, solved): (Vec<_>, Vec<_>) = over.partition(|one| acceptance_of(&one.name, &accepted).is_some());
+            let summaries = Vec::from_iter(solved.iter().map(|one| one.summary.as_str()));
+            let decisions =
+                risks.iter().filter_map(|one| Some((one.summary.as_str(), acceptance_of(&one.name, &accepted)?)));
             let notices = [
                 (subject.of_problems(&begun), topics::of_problems(&records, NoticeKind::Begun, now)),
-                (subject.of_solved_problems(&summaries), topics::of_problems(&over, NoticeKind::Over, now)),
+                (subject.of_solved_problems(&summaries), topics::of_problems(&solved, NoticeKind::Over, now)),
+                (
+                    subject.of_accepted_risks(&Vec::from_iter(decisions)),
+                    topics::of_problems(&risks, NoticeKind::Over, now),
+                ),
             ];
             for (notice, topics) in notices {
                 messages.extend(notice.map(|notice| (takers.clone(), NewNotice { topics, ..notice })));

@@ -128,7 +128,8 @@ impl Driver {
             ),
             None => (
                 sentence!("corosync on {node} cannot form a cluster membership", node),
-                sentence!("Two other nodes may not reach each other. Find the cause with: clustat --diagnose"),
+                sentence!("Two other nodes may not reach each other.")
+                    .with_command(sentence!("Find the cause with:"), "clustat --diagnose"),
             ),
         };
         let since = self.stalls.stuck.as_ref().map_or(self.clock.now(), |known| known.since);
@@ -157,7 +158,8 @@ impl Driver {
                     sentence!("Configuration version {version} waits for {node}, which is still joining", version, node)
                 }
             };
-            let remedy = sentence!("Find the cause with: clustat --diagnose");
+            let remedy =
+                sentence!("Check {node}.", node).with_command(sentence!("Find the cause with:"), "clustat --diagnose");
             (id, Alarm::new(AlarmKind::ChangeWaits, cause, remedy, since))
         });
         alarms.collect()

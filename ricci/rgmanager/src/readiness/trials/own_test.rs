@@ -133,6 +133,6 @@ impl Step<'_> {
         let passwords = passwords.with_earlier(self.passwords.clone().unwrap_or_default());
         let cause = cause(&passwords.hide(&lines.join("\n")), Operation::Start);
         let command = commands::line(["cat", &file.to_string_lossy()]);
-        sentence!("{cause} (for the full message, run on that node: {command})", cause, command)
+        model::status::with_full_output(&cause, &command)
     }
 }

@@ -5,10 +5,11 @@
 
 use engine::Operation;
 use management::formats::quotes;
+use model::status::FULL_OUTPUT;
 use node::output::excerpt::names_a_fault;
 
 use super::ports;
-use super::quoted_settings::FULL_OUTPUT;
+
 use crate::resources::run::EXIT_REASON;
 
 /// Maximum length of a cause. The service's page has the longer output.

@@ -8,9 +8,7 @@ use std::path::Path;
 
 use management::formats::passwords::Passwords;
 use management::formats::quotes;
-
-/// Begins the line with the command.
-pub(crate) const FULL_OUTPUT: &str = "for the full message, run on that node: ";
+use model::status::FULL_OUTPUT;
 
 /// Returns the output that may leave the node. If that lacks something, `file` gets the whole output.
 /// If the passwords are unknown, any line may have one.

@@ -259,7 +259,7 @@ fn check_secrets(facts: &Facts) -> Vec<Finding> {
             let tell = |secret: &String| {
                 about(Check::Secrets, node, secret)(
                     Severity::Error,
-                    sentence!("The password {secret} is missing on {node}: agents that need it fail", secret, node),
+                    sentence!("The password {secret} is missing on {node}", secret, node),
                     sentence!("Enter the password again on the page of its fence device or resource."),
                 )
             };
@@ -318,11 +318,12 @@ fn check_clocks(facts: &Facts) -> Vec<Finding> {
         }
         let time = duration(apart_ms.unsigned_abs());
         let text = if apart_ms > 0 {
-            sentence!("The clock of {node} is {time} fast: events and logs of the nodes are out of order", node, time)
+            sentence!("The clock of {node} is {time} fast", node, time)
         } else {
-            sentence!("The clock of {node} is {time} slow: events and logs of the nodes are out of order", node, time)
+            sentence!("The clock of {node} is {time} slow", node, time)
         };
-        let remedy = sentence!("Check the time synchronization of {node}, for example with: chronyc tracking", node);
+        let remedy = sentence!("Check the time synchronization of {node}.", node)
+            .with_command(sentence!("Run on {host}:", host = node), "chronyc tracking");
         Some(about(Check::Clock, node, "")(Severity::Warning, text, remedy))
     };
     facts.nodes.iter().filter_map(of_node).collect()
@@ -352,8 +353,9 @@ fn check_disk(node: &NodeName, disk: &FileSystem) -> Option<Finding> {
     if disk.read_only && disk.paths.iter().any(|path| path != "/") {
         return Some(tell(
             Severity::Error,
-            sentence!("{paths} on {node} is read-only: the node cannot store its state", paths, node),
-            sentence!("Look for disk errors with: journalctl -k. Then mount it with write access."),
+            sentence!("{paths} on {node} is read-only", paths, node),
+            sentence!("Look for disk errors, then mount it with write access.")
+                .with_command(sentence!("Run on {host}:", host = node), "journalctl -k"),
         ));
     }
     let is_full = disk.free_bytes.saturating_mul(100) < disk.size_bytes.saturating_mul(DISK_LOW_PERCENT);
@@ -397,7 +399,7 @@ fn check_certificates(facts: &Facts) -> Vec<Finding> {
             node: None,
             subject: "luci".to_owned(),
             severity: Severity::Warning,
-            text: sentence!("The certificate of luci {when}: browsers will refuse it", when).into(),
+            text: sentence!("The certificate of luci {when}", when).into(),
             remedy: sentence!("Replace server.crt and server.key in /var/lib/luci.").into(),
         });
     }
@@ -412,7 +414,7 @@ fn check_certificates(facts: &Facts) -> Vec<Finding> {
                 // luci compares fingerprints and continues to accept it.
                 Some(about(Check::Certificate, node, file)(
                     Severity::Warning,
-                    sentence!("{file} on {node} {when}: monitoring systems may refuse it", file, node, when),
+                    sentence!("{file} on {node} {when}", file, node, when),
                     sentence!("Remove it and its key, restart ricci, and pair {node} again.", node),
                 ))
             })),
@@ -578,7 +580,7 @@ mod tests {
             (
                 |facts| facts.nodes[0].report.as_mut().unwrap().secrets_missing.push("bmc1".into()),
                 Error,
-                "The password bmc1 is missing on n1: agents that need it fail",
+                "The password bmc1 is missing on n1",
             ),
             (
                 |facts| facts.nodes[2].report.as_mut().unwrap().corosync.version = Some("3.1.8".into()),
@@ -594,12 +596,12 @@ mod tests {
             (
                 |facts| facts.nodes[0].health.as_mut().unwrap().1.ahead_ms = 1_100,
                 Warning,
-                "The clock of n1 is 1.0 s fast: events and logs of the nodes are out of order",
+                "The clock of n1 is 1.0 s fast",
             ),
             (
                 |facts| facts.nodes[0].health.as_mut().unwrap().1.ahead_ms = -7_200_000,
                 Warning,
-                "The clock of n1 is 2 h slow: events and logs of the nodes are out of order",
+                "The clock of n1 is 2 h slow",
             ),
             (
                 |facts| health(facts).disks = vec![disk(1, 20)],
@@ -611,20 +613,16 @@ mod tests {
                 Error,
                 "/var/lib/cluster, /var/log on n1 has 0 MB of 20 GB free",
             ),
-            (
-                |facts| health(facts).disks[0].read_only = true,
-                Error,
-                "/var/lib/cluster, /var/log on n1 is read-only: the node cannot store its state",
-            ),
+            (|facts| health(facts).disks[0].read_only = true, Error, "/var/lib/cluster, /var/log on n1 is read-only"),
             (
                 |facts| health(facts).certificates[0].ends_at_ms = NOW_MS + 7 * DAY_MS,
                 Warning,
-                "certificate.pem on n1 expires in 7 days: monitoring systems may refuse it",
+                "certificate.pem on n1 expires in 7 days",
             ),
             (
                 |facts| facts.console_certificate_ms = Some(NOW_MS - 7 * DAY_MS),
                 Warning,
-                "The certificate of luci has expired or expires today: browsers will refuse it",
+                "The certificate of luci has expired or expires today",
             ),
             (|facts| set_links(facts, "n2", &[false, true]), Warning, "Link 0 from n1 to n2 is down"),
             (
