@@ -382,6 +382,7 @@ fn nothing_in_the_catalogue_is_unused() {
     let unused: Vec<String> = catalogue()
         .entries()
         .iter()
+        .filter(|entry| entry.section != "reworded")
         .filter(|entry| !used.contains(&entry.english) && !OF_PARSER.contains(&entry.english.as_str()))
         .map(|entry| format!("[{}] \"{}\"", entry.section, entry.english))
         .collect();

@@ -142,6 +142,15 @@ mod tests {
     }
 
     #[test]
+    fn stored_sentence_is_translated_after_its_english_has_changed() {
+        let stored = Sentence::new("A standby tests a restore after the first backup.", Vec::new());
+        assert_eq!(
+            catalogue().tell(&stored, Language::Simplified).as_deref(),
+            Some("首次备份完成后，备用节点将测试恢复。")
+        );
+    }
+
+    #[test]
     fn sentence_with_a_clause_of_a_newer_node_is_not_translated() {
         let reason = sentence!("{node} melted", node = "node1");
         let sentence = sentence!("Service {service} is {state}: {reason}", service = "web", state = "stopped", reason);
