@@ -1,5 +1,6 @@
-//! Makes cargo rebuild luci when a static file is added; the macro that embeds them does not.
+//! Makes cargo rebuild luci when a static file or a page of the manual is added; the macro that embeds them does not.
 
 fn main() {
     println!("cargo:rerun-if-changed=../static");
+    println!("cargo:rerun-if-changed=../docs");
 }

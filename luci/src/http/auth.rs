@@ -27,6 +27,7 @@ use schemars::JsonSchema;
 use super::api::idempotency;
 use super::api::problem::ApiError;
 use super::layout::error::PageError;
+use super::manual::topics;
 use super::session::{SESSION_COOKIE, address, browser};
 use super::state::RouterState;
 use crate::connections::ConnectionSlot;
@@ -185,7 +186,7 @@ const ENTRY_BODY_MAX_BYTES: usize = 16 * 1024;
 /// The router for a table of routes, with access control for each.
 pub(super) fn behind_the_door(app: &App, routes: Vec<Route>) -> Router<RouterState> {
     routes.into_iter().fold(Router::new(), |router, Route { path, rule, entry, .. }| {
-        let auth = AuthState { app: app.clone(), rule };
+        let auth = AuthState { app: app.clone(), path, rule };
         let entry = match rule {
             AccessRule::Open => entry.layer(DefaultBodyLimit::max(ENTRY_BODY_MAX_BYTES)),
             _ => entry,
@@ -202,6 +203,7 @@ fn is_for_programs(path: &str) -> bool {
 #[derive(Clone)]
 struct AuthState {
     app: App,
+    path: &'static str,
     rule: AccessRule,
 }
 
@@ -220,7 +222,7 @@ async fn enter(State(auth): State<AuthState>, params: RawPathParams, mut request
             }
             match (who, key) {
                 (Some(who), Some(key)) => idempotency::once(&auth.app, &who, key, request, next).await,
-                _ => next.run(request).await,
+                _ => topics::for_route(auth.path, next.run(request)).await,
             }
         }
         Err(error) if api => ApiError::from(error).into_response(),

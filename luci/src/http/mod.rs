@@ -15,6 +15,7 @@ mod history;
 mod layout;
 mod lists;
 mod live;
+mod manual;
 mod metrics;
 mod nodes;
 mod overview;
@@ -43,6 +44,7 @@ use self::state::RouterState;
 
 pub use auth::{AccessRule, Route};
 pub use layout::error::PageError;
+pub use manual::topics::help_for_route;
 pub use session::{PostedForm, SESSION_COOKIE};
 
 /// Maximum size of a form: a cluster.conf of 1 MiB with every byte escaped.
@@ -129,6 +131,8 @@ fn entrance() -> Vec<Route> {
         post("/tasks/{task}/hand-back", AccessRule::Task(ADMINISTRATOR), tasks::pages::hand_back),
         post("/tasks/{task}/stop", AccessRule::Task(ADMINISTRATOR), nodes::maintenance::stop),
         get("/tasks/{task}/events-stream", AccessRule::Task(VIEWER), live::task_stream),
+        get("/manual", AccessRule::Entering, manual::pages::index),
+        get("/manual/{*path}", AccessRule::Entering, manual::pages::document),
         get("/metrics", AccessRule::Account, metrics::metrics),
         get("/audit", AccessRule::Account, history::audit::audit),
         get("/audit/file", AccessRule::Account, history::audit::audit_file),

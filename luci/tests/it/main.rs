@@ -12,6 +12,7 @@ mod drafts;
 mod fake;
 mod fencing;
 mod health;
+mod help;
 mod history;
 mod language;
 mod manual;

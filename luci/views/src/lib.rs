@@ -12,6 +12,7 @@ pub mod health;
 pub mod history;
 pub mod layout;
 pub mod lists;
+pub mod manual;
 pub mod nodes;
 pub mod overview;
 pub mod placement;
@@ -42,6 +43,8 @@ pub struct Shell {
     pub draft: Option<configuration::drafts::DraftLine>,
     /// Path of the event stream for this page.
     pub live: Option<String>,
+    /// Address of the section of the manual that explains this page.
+    pub help: String,
 }
 
 impl Shell {

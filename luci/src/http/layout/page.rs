@@ -22,6 +22,7 @@ use views::{Flash, Shell};
 
 use super::error::PageError;
 use super::sidebar::MenuData;
+use crate::http::manual::topics;
 
 /// Return type of page handlers.
 pub(in crate::http) type Page = Result<Response, PageError>;
@@ -56,7 +57,8 @@ async fn frame(
         // At the beginning, because pages append to the list of panels at the end.
         live = live.replacen('?', &format!("?request={}&", part(id.as_str())), 1);
     }
-    Ok(Shell { title: title.into(), side, tab, object: None, flash, draft: None, live: Some(live), who })
+    let help = topics::of_current_page();
+    Ok(Shell { title: title.into(), side, tab, object: None, flash, draft: None, live: Some(live), help, who })
 }
 
 /// The frame of a page; its menu updates live.

@@ -30,6 +30,7 @@ const MORE: &[(&str, &[&str])] = &[
     ("/clusters/{cluster}/services/{service}/remove-folder", &["?folder=web"]),
     ("/clusters/{cluster}/add-resource", &["", "?q=web", "?q=nothing-like-it", "?kind=ip", "?kind=fs", UNSEEN]),
     ("/clusters/{cluster}/services/{service}/add-resource", &["", "?parent=0", "?kind=script", UNSEEN]),
+    ("/manual", &["", "?q=replace+node", "?q=nothing-like-it"]),
     ("/clusters", &["", "?q=web&only=problems", "?q=nothing-like-it"]),
     ("/clusters/{cluster}/events", &["", "?about=node:node1&group=fencing&words=bmc+power&problems=1"]),
     ("/clusters/{cluster}/storage", &["", "?disk=0x6001405b2", "?portal=192.0.2.1&drbd=true&sbd=true"]),
@@ -117,6 +118,7 @@ fn values(route: &str, task: &str) -> Vec<(&'static str, String)> {
         ("{domain}", "east"),
         ("{device}", "apc"),
         ("{channel}", "1"),
+        ("{*path}", "docs/guides/watchdog.md"),
     ]
     .map(|(place, value)| (place, value.to_owned()))
     .into()
