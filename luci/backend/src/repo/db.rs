@@ -1,6 +1,7 @@
 //! Abstraction over SQLite and PostgreSQL. Each statement is written once, in SQL that both accept
 //! (decisions.md#two-databases). Used only by the modules of `repo`.
 
+use std::fs::{File, TryLockError};
 use std::marker::PhantomData;
 use std::path::Path;
 use std::pin::Pin;
@@ -27,6 +28,23 @@ const PAGE_CACHE: &str = "-512";
 const BUSY: Duration = Duration::from_secs(10);
 /// Timeout for getting a PostgreSQL connection, so that a page shows an error instead of hanging.
 const ACQUIRE: Duration = Duration::from_secs(10);
+/// How long a process waits for the migrations of another one, and how often it looks.
+const MIGRATION: Duration = Duration::from_mins(5);
+const MIGRATION_POLL: Duration = Duration::from_millis(20);
+
+/// sqlx takes no lock for the migrations of SQLite, so `luci user` beside a starting luci would apply one twice. The lock
+/// is on the folder, because closing another descriptor of the file would end SQLite's own locks. `None` if the folder
+/// cannot be locked in time; a migration that collides then fails, and changes nothing.
+async fn lock_folder_of(file: &Path) -> Option<File> {
+    let folder = File::open(std::path::absolute(file).ok()?.parent()?).ok()?;
+    let locked = async {
+        while matches!(folder.try_lock(), Err(TryLockError::WouldBlock)) {
+            tokio::time::sleep(MIGRATION_POLL).await;
+        }
+    };
+    tokio::time::timeout(MIGRATION, locked).await.ok()?;
+    Some(folder)
+}
 
 /// The open database.
 #[derive(Debug, Clone)]
@@ -88,6 +106,7 @@ impl Pool {
                 Ok(!connection.is_in_transaction())
             })
         });
+        let _migration = lock_folder_of(path).await;
         let pool = pool.connect_with(options).await?;
         sqlx::migrate!("../../migrations").run(&pool).await?;
         Ok(Self::Sqlite(pool))

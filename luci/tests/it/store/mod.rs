@@ -3,5 +3,6 @@
 mod backup;
 mod databases;
 mod disk;
+mod first_start;
 mod released;
 mod released_tasks;
