@@ -102,8 +102,11 @@ impl Table {
     }
 }
 
-/// Texts, and the tests without hosts, which always run.
+/// Texts, and the tests without hosts, which always run. The commands of the guides run on hosts.
 fn needs_no_hosts(file: &str) -> bool {
+    if file.starts_with("docs/guides/") || file.starts_with("tests/guides/") {
+        return false;
+    }
     let is_text = file.starts_with("docs/") || file.starts_with("locales/") || file.ends_with(".md");
     let is_for_hosts = file.starts_with("tests/lab/") || file.starts_with("tests/browser/");
     is_text || !is_for_hosts && ["/tests/", "/tests.rs"].iter().any(|part| format!("/{file}").contains(part))
@@ -177,7 +180,8 @@ mod tests {
             ("Cargo.lock", "failover console"),
             ("engine/src/law.rs", "failover"),
             ("tests/lab/tests/hosts/redis.rs", "redis"),
-            ("docs/guides/mariadb.md", ""),
+            ("docs/reference/limits.md", ""),
+            ("docs/guides/install.md", "manual"),
             ("luci/tests/it/clusters/witness.rs", ""),
             ("tests/scenarios/databases/database-switchover.txt", ""),
         ] {

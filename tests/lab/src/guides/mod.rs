@@ -63,4 +63,15 @@ mod tests {
         }
         assert!(complaints.is_empty(), "{}", complaints.join("\n"));
     }
+
+    #[test]
+    fn every_story_with_hosts_is_a_test() {
+        let tests = include_str!("../../tests/hosts/guides.rs");
+        for file in std::fs::read_dir(root().join("tests/guides")).unwrap() {
+            let path = file.unwrap().path();
+            let story = std::fs::read_to_string(&path).unwrap_or_default();
+            let name = path.file_stem().unwrap().to_str().unwrap().replace('-', "_");
+            assert_eq!(tests.contains(&format!(" {name},")), story.contains("\nhosts "), "{name}");
+        }
+    }
 }

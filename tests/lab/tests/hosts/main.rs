@@ -35,6 +35,7 @@ mod fence_logins;
 mod folder_data;
 mod fresh;
 mod guests;
+mod guides;
 mod heartbeat;
 mod help;
 mod identity;
