@@ -1,5 +1,5 @@
 //! Fast failure detection: where it applies, and the event that records it
-//! (docs/guides/fencing.md#fast-failure-detection). rgmanager carries it out; luci reads the event.
+//! (docs/reference/fencing.md#fast-failure-detection). rgmanager carries it out; luci reads the event.
 
 use crate::conf::cluster::links::port;
 use crate::conf::types::{Conf, FenceInstance, Node};
