@@ -13,7 +13,7 @@ use rustix::io::Errno;
 use super::accounts::{Accounts, GROUPS, USERS};
 use super::attributes::{EncodedAttributes, FileAttributes};
 use super::version::{BYTES_MAX, Content, Digest, FileEntry, STAGED};
-use super::{Result, cannot_read};
+use super::{Result, cannot_read, is_changing};
 
 /// Without `NONBLOCK`, a file that has become a pipe would block forever.
 const READ: OFlags = OFlags::NOFOLLOW.union(OFlags::CLOEXEC).union(OFlags::NONBLOCK);
@@ -49,6 +49,12 @@ impl LocalRights {
         fs::fchmod(open, self.mode)?;
         Ok(fs::fsync(open)?)
     }
+}
+
+fn contents(file: &File) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    file.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 fn enter(folder: &OwnedFd, name: &str) -> rustix::io::Result<OwnedFd> {
@@ -104,37 +110,41 @@ impl FolderEntry<'_> {
     }
 
     fn read(&self) -> io::Result<Vec<u8>> {
-        let mut bytes = Vec::new();
-        self.open()?.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
-        Ok(bytes)
+        contents(&self.open()?)
     }
 
     pub(super) fn present(&self, accounts: &mut Accounts) -> Result<Option<FileEntry>> {
         self.stat()?.map_or(Ok(None), |stat| self.entry(&stat, accounts))
     }
 
-    /// `None` for a socket, a pipe or a device.
+    /// `None` for a socket, a pipe or a device. Contents and rights come from one open file. Otherwise a user who may
+    /// write to the folder could swap two files in between, and get the rights of one for the contents of the other.
     pub fn entry(&self, stat: &Stat, accounts: &mut Accounts) -> Result<Option<FileEntry>> {
-        let content = match FileType::from_raw_mode(stat.st_mode) {
-            FileType::Directory => Ok(Content::Folder),
-            FileType::RegularFile => {
-                self.read().map(|bytes| Content::File { digest: Digest::of(&bytes), bytes: bytes.len() as u64 })
-            }
-            FileType::Symlink => fs::readlinkat(self.folder, self.name(), Vec::new())
-                .map_err(io::Error::from)
-                .and_then(|target| target.into_string().map(Content::Link).map_err(io::Error::other)),
+        let failed = |error: io::Error| cannot_read(self.path, error);
+        let kind = FileType::from_raw_mode(stat.st_mode);
+        let open = match kind {
+            FileType::Directory | FileType::RegularFile => Some(self.open().map_err(failed)?),
+            FileType::Symlink => None,
             _ => return Ok(None),
         };
-        let content = content.map_err(|error| cannot_read(self.path, error))?;
+        let content = match &open {
+            Some(_) if kind == FileType::Directory => Ok(Content::Folder),
+            Some(file) => {
+                contents(file).map(|bytes| Content::File { digest: Digest::of(&bytes), bytes: bytes.len() as u64 })
+            }
+            None => fs::readlinkat(self.folder, self.name(), Vec::new())
+                .map_err(io::Error::from)
+                .and_then(|target| target.into_string().map(Content::Link).map_err(io::Error::other)),
+        };
+        let content = content.map_err(failed)?;
+        let stat = open.as_ref().map_or(Ok(*stat), fs::fstat).map_err(|error| failed(error.into()))?;
+        if FileType::from_raw_mode(stat.st_mode) != kind {
+            return Err(is_changing(self.path));
+        }
         let user = accounts.name(USERS, stat.st_uid)?;
         let group = accounts.name(GROUPS, stat.st_gid)?;
-        let attributes = match content {
-            Content::Link(_) => FileAttributes::default(),
-            Content::Folder | Content::File { .. } => {
-                let open = self.open().map_err(|error| cannot_read(self.path, error))?;
-                FileAttributes::read(open, self.path, accounts)?
-            }
-        };
+        let attributes = open.map(|file| FileAttributes::read(file, self.path, accounts)).transpose()?;
+        let attributes = attributes.unwrap_or_default();
         Ok(Some(FileEntry { content, mode: stat.st_mode & 0o7777, user, group, attributes }))
     }
 
@@ -186,4 +196,24 @@ fn unlink(folder: &OwnedFd, name: &str) -> io::Result<()> {
         other => other,
     };
     if matches!(removed, Err(Errno::NOENT | Errno::NOTEMPTY)) { Ok(()) } else { Ok(removed?) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn swapped_file_does_not_get_the_rights_of_the_one_before() {
+        let root = tempfile::tempdir().unwrap();
+        for (name, mode) in [("program", 0o4755), ("other", 0o644)] {
+            std::fs::write(root.path().join(name), name).unwrap();
+            fs::chmod(root.path().join(name), Mode::from_raw_mode(mode)).unwrap();
+        }
+        let place = FolderEntry { folder: &parent(root.path(), "/program", false).unwrap(), path: "/program" };
+        let stat = place.stat().unwrap().unwrap();
+        std::fs::rename(root.path().join("other"), root.path().join("program")).unwrap();
+        let entry = place.entry(&stat, &mut Accounts::default()).unwrap().unwrap();
+        assert_eq!(entry.digest(), Some(&Digest::of(b"other")));
+        assert_eq!(entry.mode, 0o644);
+    }
 }

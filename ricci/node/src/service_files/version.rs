@@ -141,7 +141,13 @@ pub fn with_attributes_of(disk: &Tree, tree: &Arc<Tree>, is_unknown: impl Fn(&st
     for (path, entry) in tree.iter().filter(|(path, _)| is_unknown(path)) {
         let attributes = match (&entry.content, disk.get(path)) {
             (Content::Link(_), _) => continue,
-            (content, Some(own)) if discriminant(content) == discriminant(&own.content) => own.attributes.clone(),
+            (content, Some(own)) if discriminant(content) == discriminant(&own.content) => {
+                // The kernel clears capabilities when contents change, so that no other user gains them.
+                let is_of_root = entry.user == "root" && entry.mode & 0o022 == 0;
+                let keeps = is_of_root || *content == own.content;
+                let capabilities = own.attributes.capabilities.clone().filter(|_| keeps);
+                FileAttributes { capabilities, ..own.attributes.clone() }
+            }
             _ => {
                 let folder = path.rsplit_once('/').and_then(|(folder, _)| filled.get(folder));
                 folder.map(|folder| folder.attributes.inherited(entry.is_folder())).unwrap_or_default()

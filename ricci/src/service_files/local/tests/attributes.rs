@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::*;
 
-const SET: &str = "setcap cap_net_bind_service=ep x; chmod 600 x; setfacl -m u:daemon:r,g:4242:rw x";
+const SET: &str = "setcap cap_net_bind_service=ep x; chmod 600 x; setfacl -m u:daemon:r,g:4242:r x";
 
 impl Node {
     fn sh(&self, line: &str) -> String {
@@ -136,6 +136,17 @@ fn node_that_has_lost_them_before_its_upgrade_does_not_spread_the_loss() {
     intact.sh("setcap -r x");
     lost.takes(&mut intact);
     assert_eq!(lost.sh("getcap x"), "");
+}
+
+#[test]
+fn contents_of_another_user_do_not_get_the_capabilities_of_a_standby() {
+    let [mut owner, mut standby] = pair("a 1");
+    standby.sh("setcap cap_net_raw=ep x");
+    owner.forget_attributes();
+    standby.forget_attributes();
+    owner.sh("echo a 2 >x; chown daemon x");
+    owner.record();
+    assert_eq!(standby.follow(&owner, false, usize::MAX).unwrap().conflict, Some(Conflict::Forked));
 }
 
 #[test]
