@@ -63,6 +63,9 @@ pub(super) struct Offer {
     pub(super) version: Option<Arc<Version>>,
     pub(super) names: BTreeSet<String>,
     pub(super) packages: BTreeMap<String, String>,
+    /// The node could not list its packages.
+    #[serde(default)]
+    pub(super) packages_unknown: bool,
     #[serde(default)]
     pub(super) served: Vec<ServedVersion>,
 }

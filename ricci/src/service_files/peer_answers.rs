@@ -97,11 +97,13 @@ async fn answer(
 fn offer(replica: &Replica, ctx: &Context, known: Option<String>) -> Offer {
     let current = replica.current().filter(|current| current.files == ctx.files);
     let id = current.as_ref().map(|current| current.id().to_owned());
+    let packages = Packages::read();
     Offer {
         version: current.filter(|_| id != known),
         id,
         names: ctx.own_names(),
-        packages: Packages::read().versions(&ctx.files),
+        packages: packages.versions(&ctx.files),
+        packages_unknown: packages.is_incomplete,
         served: replica.served(),
     }
 }

@@ -218,6 +218,9 @@ async fn upgrade(owner: &NodeName, offer: &Offer, paths: &[String]) -> Option<Se
         return Some(sentence!("packages are being installed"));
     }
     let packages = off_loop(Packages::read).await;
+    if packages.is_incomplete || offer.packages_unknown {
+        return Some(sentence!("rpm cannot list the installed packages"));
+    }
     let package = packages.unlike(paths, &offer.packages)?;
     Some(sentence!("{node} has another version of the package {package}", node = owner, package))
 }

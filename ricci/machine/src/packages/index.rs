@@ -17,6 +17,8 @@ const INDEXED: [&str; 3] = ["/etc/", "/lib/systemd/system/", "/sbin/"];
 /// Folders of /etc whose packages do not define the format of what others put there, such as units and certificates.
 const COMMON: &str = "cron.d cron.daily cron.hourly cron.monthly cron.weekly default init.d letsencrypt logrotate.d \
     opt pki rc.d ssl sysconfig systemd tmpfiles.d";
+/// A renewed certificate must not wait, also in the folder of a server.
+const CERTIFICATES: [&str; 4] = [".pem", ".crt", ".cer", ".key"];
 /// After a query of rpm has failed.
 const RETRY: Duration = Duration::from_mins(1);
 
@@ -25,6 +27,8 @@ pub struct Packages {
     pub all: BTreeMap<String, Package>,
     /// The packages of each file or folder. A package has all folders above its files.
     pub paths: BTreeMap<String, BTreeSet<String>>,
+    /// A query of rpm has failed, so packages may be missing.
+    pub is_incomplete: bool,
 }
 
 struct IndexCache {
@@ -59,6 +63,7 @@ impl Packages {
                 Err(error) => {
                     tracing::warn!("cannot list the installed packages with rpm: {error}");
                     failed_at = Some(Instant::now());
+                    packages.is_incomplete = true;
                 }
             }
             IndexCache { identity, failed_at, packages: Arc::new(packages) }
@@ -91,7 +96,8 @@ impl Packages {
     fn responsible_for(&self, path: &str) -> impl Iterator<Item = &String> + use<'_> {
         let folder = path.strip_prefix("/etc/").and_then(|rest| rest.split('/').next());
         let is_of_server = folder.is_some_and(|folder| !COMMON.split(' ').any(|common| common == folder));
-        let nearest = with_folders(path).find(|above| is_of_server && self.paths.contains_key(*above));
+        let follows_folder = is_of_server && !CERTIFICATES.iter().any(|ending| path.ends_with(ending));
+        let nearest = with_folders(path).find(|above| follows_folder && self.paths.contains_key(*above));
         self.of(nearest.unwrap_or(path))
     }
 
@@ -126,6 +132,7 @@ mod tests {
             ("/etc/postfix", "/etc/postfix/main.cf", Some("postfix")),
             ("/etc/postfix/main.cf", "/etc/postfix/main.cf", Some("postfix")),
             ("/etc/postfix", "/etc/postfix/maps/virtual", Some("postfix")),
+            ("/etc/postfix", "/etc/postfix/tls/mail.pem", None),
             ("/etc/ssl", "/etc/ssl/shop.pem", None),
             ("/etc/shop.conf", "/etc/shop.conf", None),
         ] {

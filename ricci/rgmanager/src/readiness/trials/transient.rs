@@ -30,7 +30,7 @@ const OPTIONS: [&str; 7] = [
 const NO_PORTS: &str = "-pSystemCallFilter=~bind:EADDRINUSE";
 /// Arguments: the working directory, the command. The last line has its exit code.
 /// SELinux runs a server in its own domain, which may write to a pipe of this shell, but not to the file.
-const WRAPPER: &str = r#"cd "$0" 2>/dev/null; { "$@"; printf '\nexit %s' $?; } 2>&1 | cat"#;
+const WRAPPER: &str = r#"cd "$0" 2>/dev/null; { "$@"; printf '\nexit %s' $?; } 2>&1 | /bin/cat"#;
 /// The SELinux type of the file. systemd may not write to the one that this daemon's files get.
 const OUTPUT_TYPE: &str = "var_run_t";
 /// A test that ends without a result after this time has timed out.
