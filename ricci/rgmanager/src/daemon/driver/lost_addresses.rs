@@ -29,6 +29,8 @@ use crate::resources::run::{OCF_SUCCESS, RunResult};
 const SHOWN: Duration = Duration::from_secs(60);
 /// Another node needs longer for the probes that let it take an address over.
 const SILENCE: Duration = Duration::from_millis(100);
+/// After this time, an administrator may have given the address of a frozen service to another machine.
+const ABSENCE_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(super) struct LostAddresses {
@@ -169,6 +171,8 @@ impl Driver {
         let floating = BTreeSet::from_iter(configured.values().copied());
         if self.engine.may_be_replaced(self.clock.now(), service, gone_for > SILENCE) {
             watched.note_absence(Some(sentence!("another node may have taken it over")));
+        } else if gone_for > ABSENCE_MAX {
+            watched.note_absence(Some(sentence!("it has been missing for so long that another machine may have it")));
         } else if let Some(link) = watched.restore(present, &floating) {
             self.announce_restored(service, address, &link, gone_for);
             // The status checks were ignored during the absence.
