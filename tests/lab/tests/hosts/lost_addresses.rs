@@ -155,6 +155,21 @@ fn address_waits_for_the_own_one_stays_stopped_and_ends_a_fight() -> Result<()> 
     Ok(())
 }
 
+/// The interface is that of the management network, so that corosync is not disturbed.
+#[test]
+fn address_of_a_frozen_service_stays_away_after_a_long_absence() -> Result<()> {
+    let cluster = &cluster_with(ClusterOptions::web(2), "", &[("web", "<ip address='10.78.0.80/24'/>")]);
+    sh(cluster, 1, "clusvcadm -Z web; ip -4 address flush eth2");
+    shows(cluster, 1, "clustat --problems", "another machine may have it");
+    sh(cluster, 2, "ip address add 10.78.0.80/24 dev eth2");
+    let watch = cluster.lab.watch_address("10.78.0.80".parse()?);
+    sh(cluster, 1, "ip address add 10.78.0.11/24 dev eth2");
+    std::thread::sleep(OBSERVED);
+    let spans = watch.finish()?;
+    ensure!(!spans.is_empty() && spans.iter().all(|span| span.host == 2), "{spans:?}");
+    Ok(())
+}
+
 /// The other node takes the service over while its owner has no addresses.
 #[test]
 fn address_is_not_put_back_after_a_failover_without_fencing() -> Result<()> {
