@@ -23,7 +23,7 @@ async fn every_link_of_a_page_a_problem_or_the_manual_leads_to_its_section() {
     let luci = TestApp::new().await;
     let mut browser = viewer(&luci).await;
     let mut waiting: Vec<String> = routes().iter().map(|route| help_for_route(route.path)).collect();
-    waiting.extend(ProblemKind::ALL.map(views::manual::of_problem));
+    waiting.extend(ProblemKind::ALL.map(views::manual::of_problem_kind));
     waiting.push("/manual".to_owned());
     let mut anchors: BTreeMap<String, Vec<String>> = BTreeMap::new();
     while let Some(link) = waiting.pop() {

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use backend::language::filters;
-use management::health::ProblemKind;
+use management::health::{Problem, ProblemKind};
 
 const PROBLEMS: &str = "docs/reference/problems.md";
 
@@ -11,8 +11,12 @@ pub fn address(path: &str) -> String {
     format!("/manual/{path}")
 }
 
+pub(crate) fn of_problem(problem: &Problem) -> String {
+    of_problem_kind(problem.kind)
+}
+
 /// The address of the section that explains a kind of problem.
-pub fn of_problem(kind: ProblemKind) -> String {
+pub fn of_problem_kind(kind: ProblemKind) -> String {
     address(&format!("{PROBLEMS}#{}", kind.key()))
 }
 
