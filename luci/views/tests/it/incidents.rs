@@ -30,7 +30,8 @@ fn drawn(lane: &TimelineLane) -> String {
 fn incident_says_how_long_the_service_was_down_and_why() {
     let view = view(&failover(), 1_000_000);
     assert_eq!((view.service.as_str(), view.time.as_str(), view.ongoing), ("web", "5.3 s", false));
-    let parts: Vec<String> = view.legend().iter().map(|line| format!("{} {}", line.word, line.took)).collect();
+    let parts: Vec<String> =
+        view.legend().iter().map(|line| format!("{} {}", line.word, line.took.clone().unwrap())).collect();
     assert_eq!(parts, ["noticed 3.8 s", "fenced 0.7 s", "started 0.8 s"]);
     let starting = view.parts.last().expect("parts");
     assert_eq!((starting.from, starting.width), (798, 142), "the same place as in the service's lane");
@@ -50,7 +51,8 @@ fn axis_has_round_ticks() {
 fn legend_adds_up_what_happened_several_times() {
     let mut view = view(&failover(), 1_000_000);
     view.parts.extend(view.parts.clone());
-    let lines: Vec<String> = view.legend().iter().map(|line| format!("{} {}", line.word, line.took)).collect();
+    let lines: Vec<String> =
+        view.legend().iter().map(|line| format!("{} {}", line.word, line.took.clone().unwrap())).collect();
     assert_eq!(lines, ["noticed 7.6 s", "fenced 1.4 s", "started 1.6 s"]);
 }
 

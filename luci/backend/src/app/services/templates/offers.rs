@@ -4,8 +4,8 @@ use management::wire::servers::InspectServer;
 use management::wire::service_files::Programs;
 use model::feature::Feature;
 use model::ids::ServiceName;
+use procedures::templates::{RunningServers, ServiceTemplate};
 
-use super::{RunningServers, ServiceTemplate};
 use crate::app::{App, AppError};
 use crate::repo::clusters::Cluster;
 
