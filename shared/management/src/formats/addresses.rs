@@ -1,7 +1,7 @@
 //! Addresses as people paste them: with a netmask, full-width or invisible characters, or stray blanks. The console's
 //! forms and the arguments of `ccs` are converted here before they are validated. cluster.conf is never converted.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use model::conf::check::is_invisible;
 use model::conf::finding::short;
@@ -111,7 +111,10 @@ fn joined_words(text: &str) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         let continues = |last: &str| {
-            (last.ends_with(PUNCTUATION) || word.starts_with(PUNCTUATION)) && !(is_address(word) && is_address(last))
+            // A port or a prefix length would become a part of it: `fd00::1 :80` is not `fd00::1:80`.
+            let is_complete = last.parse::<Ipv6Addr>().is_ok() && !word.starts_with('/');
+            let has_punctuation = last.ends_with(PUNCTUATION) || word.starts_with(PUNCTUATION);
+            has_punctuation && !is_complete && !(is_address(word) && is_address(last))
         };
         match words.last_mut() {
             Some(last) if continues(last) => last.push_str(word),
@@ -189,6 +192,9 @@ mod tests {
         for text in [
             "10.0.0.1, 10.0.0.1x",
             "10.0.0.1 24",
+            "2001:db8:: 64",
+            "fd00::1 : 80",
+            "fd00::1 :80",
             "10.0.0.1/255.0.255.0",
             "10.0.0.1 192.0.0.0",
             "/srv/数据（旧）",
