@@ -51,14 +51,20 @@ fn offer(problem: &mut Problem, service: &ServiceName, source: Option<FileSource
     problem.remedies = remedy.into_iter().chain([Remedy::CheckAgain]).collect();
 }
 
-/// The failed configuration tests of a service's servers.
+/// The failed configuration tests of a service's servers, also those that may start all the same.
 fn rejections(service: &ServiceStatus) -> impl Iterator<Item = CheckResult> {
-    tests(service).filter(|check| check.state == CheckState::Failed)
+    tests(service).filter(|check| check.state.is_problem())
 }
 
 fn tests(service: &ServiceStatus) -> impl Iterator<Item = CheckResult> {
     let trials = service.evidence.iter().flat_map(|it| it.owner.iter().chain(&it.standbys));
-    trials.flat_map(NodeTrial::results).filter(|check| check.code == CheckCode::Configuration)
+    trials.flat_map(NodeTrial::results).filter(|check| check.code == CheckCode::Configuration || is_rejection(check))
+}
+
+/// A test that is stricter than its server reports this with the code of a difference.
+fn is_rejection(check: &CheckResult) -> bool {
+    let form = sentence!("{program} rejects its configuration: {cause}", program = "", cause = "");
+    check.text.sentence().is_some_and(|text| text.has_form_of(&form))
 }
 
 /// `node` has raised the alarm.

@@ -664,6 +664,27 @@ fn remedy_never_uses_files_that_a_server_has_rejected() {
 }
 
 #[test]
+fn remedy_never_uses_files_that_a_strict_test_has_rejected() {
+    let text = model::sentence!("{program} rejects its configuration: {cause}", program = "named", cause = "typo");
+    let check = json!({ "code": "input", "node": "node2", "subject": "a", "state": "differs",
+                        "text": Text::from(text), "is_certain": false });
+    let alarm = json!({ "kind": "files", "cause": { "id": "node2 has other files" }, "since": 1,
+                        "topic": { "type": "files", "source": { "from": "node2" } },
+                        "remedy": { "id": "Follow the proposal" }, "service": "service:web" });
+    let status = status(|all| {
+        all["nodes"][1]["alarms"] = json!([alarm]);
+        let trial = json!({ "node": "node2", "at": 5, "is_certain": false, "checks": [check] });
+        all["services"][2]["evidence"] = json!({ "standbys": [trial] });
+    });
+    let health = evaluate(&status, &[], &Records::default());
+    let sources = health.problems.iter().flat_map(|problem| &problem.remedies).filter_map(|remedy| match remedy {
+        Remedy::UseFiles { source, .. } => Some(source.from.as_str()),
+        _ => None,
+    });
+    assert_eq!(Vec::from_iter(sources), ["node1", "node1"]);
+}
+
+#[test]
 fn new_database_is_planned_work_until_its_first_start_fails() {
     let failure = json!({ "at": 1, "node": "node1", "resource": "database:db", "operation": "start", "output": "" });
     for (failure, expected) in
