@@ -113,6 +113,10 @@ pub fn reduce(line: &str) -> String {
 fn is_setting(words: &[&str], at: usize) -> bool {
     let is_label = |word: &&str| BESIDE_SETTING.contains(&bare(word));
     let name = bare(words[at]).to_lowercase();
+    // No known setting has a digit or a symbol, but a password such as `Server1` does.
+    if !name.chars().all(|letter| letter.is_ascii_alphabetic() || "-_".contains(letter)) {
+        return false;
+    }
     let typos = match name.len() {
         0..4 => return false,
         4 => 0,
@@ -314,7 +318,7 @@ mod tests {
 
     #[test]
     fn word_in_the_place_of_a_setting_is_hidden_unless_it_resembles_one() {
-        for word in ["hunter", "Tr0ub4dor", "listen4711", "rootpw", "sesame"] {
+        for word in ["hunter", "Tr0ub4dor", "listen4711", "rootpw", "sesame", "Server1", "b@ckend", "Keepalive24"] {
             let hidden = hide(&format!("[emerg] unknown directive \"{word}\" in /etc/n:3"));
             assert_eq!(hidden, "[emerg] unknown directive (hidden) in /etc/n:3");
         }
