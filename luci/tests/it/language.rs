@@ -26,6 +26,9 @@ const SPOKEN: &[&str] = &[
 ];
 
 /// The source files of every crate of the product.
+/// The file with the texts that only earlier releases say.
+const REWORDED: &str = "reworded";
+
 fn sources() -> Vec<PathBuf> {
     let all = ["shared", "engine", "ricci", "luci"].into_iter().flat_map(|folder| files(folder, "rs"));
     let is_product = |path: &PathBuf| {
@@ -255,7 +258,8 @@ fn text_with_values_is_a_sentence_or_stands_in_a_template() {
     assert!(allowed.len() <= FORMATTED_MAX, "locales/formatted.txt only shrinks: use sentence!");
     allowed.extend(all_sentences());
     allowed.extend(said_in_templates().into_iter().map(|(_, text)| text));
-    let keys = catalogue().entries().iter().map(|entry| entry.english.as_str());
+    let current = catalogue().entries().iter().filter(|entry| entry.section != REWORDED);
+    let keys = current.map(|entry| entry.english.as_str());
     let patterns: Vec<&str> = keys.filter(|key| key.contains('{') && !allowed.contains(*key)).collect();
     assert!(patterns.is_empty(), "write these with sentence!, or they stay English:\n{}", patterns.join("\n"));
 }
@@ -382,7 +386,7 @@ fn nothing_in_the_catalogue_is_unused() {
     let unused: Vec<String> = catalogue()
         .entries()
         .iter()
-        .filter(|entry| entry.section != "reworded")
+        .filter(|entry| entry.section != REWORDED)
         .filter(|entry| !used.contains(&entry.english) && !OF_PARSER.contains(&entry.english.as_str()))
         .map(|entry| format!("[{}] \"{}\"", entry.section, entry.english))
         .collect();

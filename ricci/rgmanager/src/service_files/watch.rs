@@ -270,7 +270,7 @@ mod tests {
         let shown = looks.split(' ').map(|word| {
             let seen = match word {
                 "failed" => ScanResponse::Unchecked(text()),
-                "problem" => ScanResponse::Problem { cause: text(), remedy: text() },
+                "problem" => ScanResponse::Problem { cause: text(), remedy: text(), source: None },
                 "later" => ScanResponse::Later,
                 "editing" => ScanResponse::Editing,
                 _ => ScanResponse::Fine,
