@@ -80,7 +80,7 @@ async fn search_puts_the_guide_for_a_job_first_and_keeps_the_query_as_text() {
     }
     let page = browser.get("/manual?q=%3Cblink%3Exyzzy").await;
     assert!(page.text().contains("No matches for") && !page.body.contains("<blink>"), "{}", page.body);
-    for missing in ["/manual/docs/nothing.md", "/manual/docs/%2e%2e/Cargo.toml", "/manual/docs/man/ccs.8"] {
+    for missing in ["/manual/docs/nothing", "/manual/docs/%2e%2e/Cargo.toml", "/manual/docs/man/ccs.8"] {
         assert_eq!(browser.get(missing).await.status, StatusCode::NOT_FOUND, "{missing}");
     }
 }

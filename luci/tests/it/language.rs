@@ -25,10 +25,10 @@ const SPOKEN: &[&str] = &[
     "shared/procedures/src",
 ];
 
-/// The source files of every crate of the product.
 /// The file with the texts that only earlier releases say.
 const REWORDED: &str = "reworded";
 
+/// The source files of every crate of the product.
 fn sources() -> Vec<PathBuf> {
     let all = ["shared", "engine", "ricci", "luci"].into_iter().flat_map(|folder| files(folder, "rs"));
     let is_product = |path: &PathBuf| {

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::sources::is_of_product;
 
 /// The files that may take a sentence apart.
-const READERS: [&str; 8] = [
+const READERS: [&str; 9] = [
     "shared/model/src/sentence.rs",
     "shared/model/src/status/legacy_texts.rs",
     // They translate, or put a text into other words.
@@ -13,6 +13,7 @@ const READERS: [&str; 8] = [
     "luci/views/src/layout/problems.rs",
     "ricci/commands/src/heartbeat/ha_log.rs",
     // Each reads only what it has built itself.
+    "shared/model/src/status/advice.rs",
     "shared/model/src/status/alarms.rs",
     "shared/management/src/health/checks/mod.rs",
     "shared/procedures/src/databases/add.rs",

@@ -4,7 +4,7 @@
 # Where /sys is read-only, networkd expects no udev and configures its links before it has read their addresses, so it
 # removes none. It therefore gets a writable tmpfs with the read-only parts of /sys, and udev's record of the link.
 set -e
-n=$(hostname | tr -d a-z)
+n=$(hostname | tr -d '[:lower:]')
 mkdir -p /run/systemd/network /run/udev/data /run/systemd/system/systemd-networkd.service.d /run/sys
 cat >/run/systemd/network/10-netplan-eth0.network <<END
 [Match]

@@ -80,8 +80,8 @@ impl Site {
     }
 
     fn install(&self) {
-        let manual = format!("{}/../../docs/guides", env!("CARGO_MANIFEST_DIR"));
-        let guide = std::fs::read_to_string(format!("{manual}/install.md")).unwrap();
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let guide = std::fs::read_to_string(root.join("docs/guides/install.md")).unwrap();
         for line in self.distribution.install {
             assert!(guide.contains(&format!("    {line}\n")), "the guide does not have: {line}");
             self.run_on_both(&format!("yes | {line}"));

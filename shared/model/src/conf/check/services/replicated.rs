@@ -76,7 +76,7 @@ mod tests {
         for (services, error) in [
             (service("a", "", &all), "replicated:db has several primaries, but service:a has one owner"),
             (service("a", "copies='all'", db), "replicated:db has one primary, but service:a runs on every node"),
-            (service("a", "", "name='my db' agent='pgsql'"), "in the names of its attributes"),
+            (service("a", "", "name='my db' agent='pgsql'"), "the agent cannot use replicated:my db in the names"),
             (service("a", "", "name='db' agent='ocf:../a:b'"), "agent=\"ocf:../a:b\" of replicated:db is not valid"),
             (
                 service("a", "", db) + &service("b", "", "name='x' agent='redis' __instance='db'"),
