@@ -300,13 +300,13 @@ fn operations() -> Vec<Story> {
             &[],
             Check::World(|world| !world.fence_tests.is_empty()),
         ),
-        // It queries the fence devices, too.
+        // It queries the fence devices, too. Opening the page has done so already, but without an audit entry.
         story(
             of_cluster!("/checks"),
             alpha!("/checks"),
             alpha!("/checks"),
             &[],
-            Check::Seen(alpha!("/checks"), "data-test=\"finding\""),
+            Check::Seen("/audit", "check-cluster"),
         ),
         story(
             of_cluster!("/risks"),

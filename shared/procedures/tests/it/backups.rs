@@ -108,7 +108,7 @@ fn restore_to_the_shown_end_of_a_period_names_the_last_commit_before_its_hole() 
     let minute = (fake.now().0 / 60_000 - 10) * 60_000;
     let remedies = |at_ms: u64| {
         let findings = review(&fake, &at_ms.to_string(), false).0.review.findings;
-        let of_hole = findings.iter().filter(|finding| finding.text.as_str().contains("hole"));
+        let of_hole = findings.iter().filter(|finding| finding.text.as_str().contains("gap"));
         of_hole.map(|finding| finding.remedy.as_str().to_owned()).collect::<Vec<_>>()
     };
     // The file of the commit is archived later, in the same second, or by a clock that is behind.
