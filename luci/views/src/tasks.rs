@@ -14,8 +14,8 @@ use backend::tls::spoken_fingerprint;
 use model::ids::ServiceName;
 use model::sentence;
 use model::sentence::Text;
-use procedures::Plan;
 use procedures::clusters::join;
+use procedures::{Plan, templates};
 
 use super::components::badge::{self, Badge};
 use super::components::form_errors::FormErrors;
@@ -250,9 +250,12 @@ fn commands(task: &Task, nodes: &[Node]) -> Vec<String> {
     options.iter().map(|option| management::formats::commands::line(["ccs", "-h", host, option, &task.id])).collect()
 }
 
+/// A template copies the files of its service last, but its result is that a client is served.
 fn outcome(steps: &[Step]) -> Text {
-    let last = |state| steps.iter().rfind(|step| step.state == state);
-    let Some(step) = last(StepState::Failed).or(last(StepState::Done)) else { return Text::default() };
+    let of_files = [templates::Step::ChooseFiles.name(), templates::Step::TakeFiles.name()];
+    let failed = steps.iter().rfind(|step| step.state == StepState::Failed);
+    let done = steps.iter().rfind(|step| step.state == StepState::Done && !of_files.contains(&step.step.as_str()));
+    let Some(step) = failed.or(done) else { return Text::default() };
     sentence!("{^text}.", text = step.said()).into()
 }
 
