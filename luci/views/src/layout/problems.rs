@@ -46,7 +46,12 @@ pub(crate) fn one_per_service<'a>(problems: impl Iterator<Item = &'a Problem>) -
 }
 
 fn cause_of(problem: &Problem) -> Option<TextParts> {
-    problem.reason(problem.plain_cause()).as_ref().map(TextParts::of)
+    let cause = problem.reason(problem.plain_cause())?;
+    Some(TextParts::of(&match problem.kind {
+        // It is the bare error of the mail or webhook server.
+        ProblemKind::Channel => sentence!("The last delivery failed: {error}", error = cause).into(),
+        _ => cause,
+    }))
 }
 
 impl ProblemView {
