@@ -719,6 +719,9 @@ const STEPS: &str = r#"((action, fields, button) => {
   const wanted = new RegExp("^" + plain(action).replace(/[.?+]/g, "\\$&").replace("*", "[^/]+") + "$");
   const forms = [...document.forms].filter((form) => wanted.test(plain(form.getAttribute("action"))));
   if (!forms.length) return "no form goes to " + action;
+  // Outside of the overview, the headline hides its lesser buttons. The page has them, too.
+  const isLesser = (form) => Number(form.matches(".cluster-head form:has(> .aside)"));
+  forms.sort((one, other) => isLesser(one) - isLesser(other));
   let missing = "";
   for (const form of forms) {
     const all = [...form.elements];
