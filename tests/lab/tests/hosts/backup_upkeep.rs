@@ -60,7 +60,8 @@ fn restore_keeps_the_password_that_was_in_force() -> Result<()> {
     }
 
     let (primary, term) = (db.healthy()?, || db.status(1).map(|it| it.term));
-    let (before, recipe) = (term(), commands_of("postgresql.md", "Change the application").remove(0));
+    let before = term();
+    let recipe = commands_of("postgresql.md", "Change the application").remove(0);
     let recipe =
         recipe.replace("db_app", "app").replace("    ", "yes 'pä$$ word' | setsid -w ").replace("ccs", "ccs -p westos");
     db.sh(primary, &format!("export HOME=/root; {recipe}"))?;
