@@ -97,6 +97,41 @@ fn failed_fencing_blocks_recovery_until_acknowledged() {
     cluster.wait_state(survivor, "web", ServiceState::Started, FAILOVER).unwrap();
 }
 
+/// Lets node3 lose its power while a fence agent with a long delay runs, calls `repair`, and waits for that agent.
+fn assert_slow_agent_ends_without_effect(repair: impl FnOnce(&Cluster)) {
+    let fence_extra = vec![" delay=\"40\"".to_owned(); 3];
+    let cluster = Cluster::boot(ClusterOptions { fence_extra, ..ClusterOptions::web(3) }).unwrap();
+    started(&cluster);
+    cluster.lab.sh_ok(Endpoint::Host(1), "clusvcadm -r web -m node3").unwrap();
+    let wait_log = |text: &str| {
+        let log = || Some(cluster.log(1) + &cluster.log(2)).filter(|log| log.contains(text));
+        lab::wait_for(text, FAILOVER, log).unwrap()
+    };
+    // A node whose BMC says that it is off would be fenced without the delay.
+    cluster.lab.partition(&[&[3], &[1, 2]], &[Nic::Ring0, Nic::Ring1]).unwrap();
+    wait_log("fencing node node3");
+    cluster.lab.power_off(3).unwrap();
+    cluster.lab.heal().unwrap();
+    repair(&cluster);
+    let log = wait_log("fence node3 ");
+    assert!(log.contains("its fence agent is canceled"), "{log}");
+    assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new(), "{log}");
+}
+
+#[test]
+fn slow_fence_agent_ends_when_an_operator_confirms_that_the_node_is_off() {
+    assert_slow_agent_ends_without_effect(|cluster| {
+        cluster.lab.sh_ok(Endpoint::Host(1), "echo absolutely | fence_ack_manual node3").unwrap();
+    });
+}
+
+#[test]
+fn slow_fence_agent_ends_when_the_node_has_rebooted_and_joined() {
+    assert_slow_agent_ends_without_effect(|cluster| {
+        cluster.lab.restore(3).unwrap();
+    });
+}
+
 #[test]
 fn address_of_another_machine_is_reported_even_if_it_ignores_pings() {
     let cluster = Cluster::boot(ClusterOptions::web(2)).unwrap();

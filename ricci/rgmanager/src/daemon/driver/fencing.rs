@@ -7,7 +7,7 @@ use model::conf::cluster::watchdog::allows_two_quorums;
 use model::conf::types::{FenceInstance, FenceMethod, Node};
 use model::control_socket::FenceOperation;
 use model::ids::{BootId, NodeId, NodeName};
-use model::status::{FenceAttempt, FenceDeviceRun};
+use model::status::{FenceAttempt, FenceConfirmationKind, FenceDeviceRun};
 use node::fencing::fence_agents::{self, FenceAction, FenceAgents};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -27,8 +27,13 @@ pub(super) struct Fencing {
     /// Of this node.
     pub(super) boot: BootId,
     ended: mpsc::Sender<FenceRunResult>,
-    /// The running attempts on nodes that their watchdog may fence first.
-    overtakable: BTreeMap<FenceId, CancellationToken>,
+    running: BTreeMap<FenceId, RunningAttempt>,
+}
+
+struct RunningAttempt {
+    abort: CancellationToken,
+    /// The node can only come back by other means. An agent that reboots it may still be about to report that.
+    ends_on_join: bool,
 }
 
 impl Fencing {
@@ -38,7 +43,7 @@ impl Fencing {
             ring: Ring::default(),
             boot: BootId::default(),
             ended,
-            overtakable: BTreeMap::new(),
+            running: BTreeMap::new(),
         }
     }
 }
@@ -94,9 +99,8 @@ impl Driver {
         // A node without services disproves the method when it joins again, and would stay excluded after a failure.
         attempt.presence.take_if(|_| self.engine.replicated().is_none_or(|state| state.owes(id.victim).is_none()));
         let abort = CancellationToken::new();
-        if node.is_some_and(|node| node.watchdog_method().is_some()) {
-            self.fencing.overtakable.insert(id, abort.clone());
-        }
+        let ends_on_join = attempt.steps.ends_with_off() || node.is_some_and(|node| node.watchdog_method().is_some());
+        self.fencing.running.insert(id, RunningAttempt { abort: abort.clone(), ends_on_join });
         let ended = self.fencing.ended.clone();
         self.tasks.spawn(async move {
             let outcome = attempt.fence(abort).await;
@@ -150,23 +154,29 @@ impl Driver {
     }
 
     pub(super) fn take_fence(&mut self, FenceRunResult { id, outcome }: FenceRunResult) {
-        self.fencing.overtakable.remove(&id);
+        self.fencing.running.remove(&id);
         let AttemptOutcome { succeeded, devices, disproof } = outcome;
         self.events.extend(disproof.map(|finding| Event::MethodFinding { finding }));
         self.happen(Event::FenceFinished { id, succeeded, devices });
     }
 
-    /// A slow agent must not switch off a node that has reset and joined again. Until then it keeps running, because it
-    /// may have to switch the node on.
+    /// A slow agent must not switch off a node that has joined again, nor touch one that an operator has taken in hand.
+    /// After a reset by the watchdog it keeps running until then, because it may have to switch the node on.
     pub(super) fn cancel_overtaken_fencing(&mut self) {
         let Some(state) = self.engine.replicated() else { return };
-        self.fencing.overtakable.retain(|id, abort| {
-            let is_back = state.members.contains_key(&id.victim);
-            if is_back {
-                tracing::info!("node ID {} has rebooted and joined; its fence agent is canceled", id.victim);
-                abort.cancel();
-            }
-            !is_back
+        self.fencing.running.retain(|id, attempt| {
+            let victim = id.victim;
+            let confirmation = state.last_fenced.get(&victim).filter(|_| !state.lost.contains_key(&victim));
+            let cause = if attempt.ends_on_join && state.members.contains_key(&victim) {
+                "has rebooted and joined"
+            } else if confirmation.is_some_and(|it| matches!(it.how, FenceConfirmationKind::Acknowledged { .. })) {
+                "is confirmed to be off"
+            } else {
+                return true;
+            };
+            tracing::info!("node ID {victim} {cause}; its fence agent is canceled");
+            attempt.abort.cancel();
+            false
         });
     }
 
