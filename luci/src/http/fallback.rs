@@ -1,14 +1,22 @@
 //! Responses for requests that reach no handler: a page, or a problem for the API.
 
+use std::time::Duration;
+
 use askama::Template;
+use axum::body::HttpBody as _;
 use axum::extract::Request;
-use axum::http::{StatusCode, Uri, header};
+use axum::http::{StatusCode, Uri, Version, header};
 use axum::middleware::Next;
 use axum::response::{Html, IntoResponse, Response};
+use futures_util::StreamExt as _;
 use views::layout::error::ErrorPage;
 
+use super::BODY_MAX_BYTES;
 use super::api::problem::{self, ApiError};
 use super::layout::error::{PageError, TOO_LARGE};
+
+/// The refusal of an upload waits this long for its end.
+const DISCARD_WAIT: Duration = Duration::from_secs(5);
 
 pub(super) async fn not_found(uri: Uri) -> Response {
     tracing::debug!(%uri, "no such page");
@@ -21,6 +29,18 @@ pub(super) async fn not_found(uri: Uri) -> Response {
 
 fn is_api(uri: &Uri) -> bool {
     uri.path().starts_with("/api/")
+}
+
+/// Over HTTP/2, an answer before the end of an upload resets the stream, and curl then shows only "Stream error".
+pub(super) async fn discard_large_upload(request: Request, next: Next) -> Response {
+    let length = request.body().size_hint().lower();
+    if request.version() != Version::HTTP_2 || length <= BODY_MAX_BYTES as u64 {
+        return next.run(request).await;
+    }
+    let mut body = request.into_body().into_data_stream();
+    let discard = async { while let Some(Ok(_)) = body.next().await {} };
+    let _ = tokio::time::timeout(DISCARD_WAIT, discard).await;
+    StatusCode::PAYLOAD_TOO_LARGE.into_response()
 }
 
 /// Converts errors of the HTTP framework (wrong method, body too large, foreign origin, invalid path) to error pages,

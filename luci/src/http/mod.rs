@@ -79,6 +79,7 @@ pub fn router(app: App) -> Router {
     };
     pages
         .layer(DefaultBodyLimit::max(BODY_MAX_BYTES))
+        .layer(middleware::from_fn(fallback::discard_large_upload))
         .layer(CsrfLayer::new())
         .layer(middleware::from_fn(fallback::as_page))
         .layer(middleware::from_fn(auth::speak))

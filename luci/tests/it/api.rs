@@ -525,6 +525,20 @@ async fn a_key_with_another_password_is_another_request() {
 }
 
 #[tokio::test]
+async fn curl_shows_the_refusal_of_a_large_upload_over_http2() {
+    let (luci, _fake, _nodes, script) = stage().await;
+    let url = crate::support::scene::serve(&luci).await + "/api/v1/clusters/alpha/config/check";
+    let upload = luci.dir.path().join("upload.json");
+    std::fs::write(&upload, json!({ "text": "x".repeat(12 << 20) }).to_string()).expect("a file");
+    let mut curl = std::process::Command::new("curl");
+    curl.args(["--http2", "--insecure", "--silent", "--show-error", "--noproxy", "*", "--max-time", "60"]);
+    curl.args(["--oauth2-bearer", &script.token, "--json", &format!("@{}", upload.display()), &url]);
+    let output = tokio::task::spawn_blocking(move || curl.output()).await.expect("a thread").expect("curl");
+    assert_eq!(String::from_utf8_lossy(&output.stderr), "");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("at most 4 MiB"), "{output:?}");
+}
+
+#[tokio::test]
 async fn what_is_too_large_is_refused_with_the_limit() {
     let (luci, _fake, _nodes, mut script) = stage().await;
     let check = "/api/v1/clusters/alpha/config/check";
