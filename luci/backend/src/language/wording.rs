@@ -88,6 +88,10 @@ pub(super) fn without_codes(sentence: &Sentence) -> Option<Sentence> {
             let name = value("name")?;
             let operation = value("operation")?;
             let meaning = value("meaning")?;
+            // "generic error" tells the reader nothing.
+            if matches!(value("code")?, Value::Text(code) if code == "1") {
+                return Some(sentence!("{name}: {operation} failed", name, operation));
+            }
             Some(sentence!("{name}: {operation} failed ({meaning})", name, operation, meaning))
         }
         "{agent} {verb} {resource} of {service} (validate-all returned {code}, {meaning}): {words}; {parameters}" => {

@@ -597,7 +597,7 @@ async fn node_has_the_address_of_another_nodes_service() {
         name = "web",
         owner = "node1"
     );
-    let remedy = sentence!("Remove the address, unless the node itself needs it.")
+    let remedy = sentence!("Log in to {node} and remove the address, unless the node itself needs it.", node = "node2")
         .with_command(sentence!("Run on {host}:", host = "node2"), "ip address del 10.0.0.80/24 dev eth0");
     let alarm = Alarm::new(AlarmKind::DuplicateAddress, cause, remedy, situation.ago(50));
     let alarm = Alarm { service: Some("service:web".into()), ..alarm };

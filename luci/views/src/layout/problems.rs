@@ -46,7 +46,9 @@ pub(crate) fn one_per_service<'a>(problems: impl Iterator<Item = &'a Problem>) -
 }
 
 fn cause_of(problem: &Problem) -> Option<TextParts> {
-    let cause = problem.reason(problem.plain_cause())?;
+    // Without the first line of its error, a failed start or stop has no cause.
+    let detail = if problem.kind == ProblemKind::ServiceDown { problem.cause.as_ref() } else { problem.plain_cause() };
+    let cause = problem.reason(detail)?;
     Some(TextParts::of(&match problem.kind {
         // It is the bare error of the mail or webhook server.
         ProblemKind::Channel => sentence!("The last delivery failed: {error}", error = cause).into(),
@@ -131,8 +133,8 @@ impl ProblemView {
     pub fn fold(&self) -> Option<&'static str> {
         match (self.notes.is_empty() && self.output().is_none(), self.commands.len()) {
             (true, 0) => None,
-            (true, 1) => Some("Command"),
-            (true, _) => Some("Commands"),
+            (true, 1) => Some("Show the command"),
+            (true, _) => Some("Show the commands"),
             (false, _) => Some("Details"),
         }
     }

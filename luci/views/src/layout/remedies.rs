@@ -3,13 +3,13 @@
 use backend::app::Principal;
 use backend::remedies::destination;
 use backend::repo::accounts::users::Role;
-use backend::url::part;
+use backend::url::{encode, part};
 use backend::watcher::Snapshot;
 use management::health::{self, Problem, ProblemKind};
-use model::ids::ServiceName;
+use model::ids::{NodeName, ServiceName};
 use model::sentence;
 use model::sentence::Text;
-use model::status::{ClusterStatus, Membership};
+use model::status::{ClientCheckState, ClusterStatus, Membership, TextParts};
 
 use super::weak_point::WeakPointLine;
 use crate::components::offers::Offers;
@@ -96,6 +96,9 @@ pub(crate) fn buttons(cluster: &str, problem: &Problem, snapshot: &Snapshot, who
         (_, None) => all.extend(page_of(cluster, problem, snapshot, who)),
         _ => {}
     }
+    if let Some(first) = first_step(cluster, problem, snapshot, who) {
+        all.insert(0, first);
+    }
     if problem.kind.can_be_accepted() && who.may(Role::Administrator) {
         let path = format!("/risks?key={}", part(&problem.key));
         all.push(Remedy {
@@ -105,6 +108,29 @@ pub(crate) fn buttons(cluster: &str, problem: &Problem, snapshot: &Snapshot, who
         });
     }
     all
+}
+
+/// The page to look at before any remedy: a retry fails until the error is corrected, and a loss may be needless.
+fn first_step(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Principal) -> Option<Remedy> {
+    match (problem.kind, problem.remedies.first()?) {
+        (ProblemKind::ServiceDown, health::Remedy::Start { service }) => logs_of(cluster, service, who),
+        (_, health::Remedy::AcceptLoss { service }) => {
+            let status = snapshot.live()?;
+            let awaited = status.service(service)?.database.as_ref()?.waits_for.as_ref()?.nodes();
+            let node = awaited.iter().find(|node| status.node(node).is_some_and(|it| !it.online))?;
+            Some(page_of_node(cluster, node))
+        }
+        _ => None,
+    }
+}
+
+fn logs_of(cluster: &str, service: &ServiceName, who: &Principal) -> Option<Remedy> {
+    let path = format!("/logs?service={}", encode(service.as_str()));
+    who.may(Role::Operator).then(|| Remedy::page("Show logs", cluster, &path))
+}
+
+fn page_of_node(cluster: &str, node: &NodeName) -> Remedy {
+    Remedy::page(sentence!("Open {name}", name = node), cluster, &format!("/nodes/{}", part(node.as_str())))
 }
 
 fn button(cluster: &str, remedy: &health::Remedy, snapshot: &Snapshot, who: &Principal) -> Option<Remedy> {
@@ -152,19 +178,30 @@ fn page_of(cluster: &str, problem: &Problem, snapshot: &Snapshot, who: &Principa
             }
         }
         // That page queries the nodes again.
-        ProblemKind::Alarm => Remedy::page("Diagnose", cluster, "/diagnosis"),
+        ProblemKind::Alarm => {
+            let has_command = problem.advice.as_ref().is_some_and(|it| !TextParts::of(it).commands.is_empty());
+            Remedy { is_quiet: has_command, ..Remedy::page("Diagnose", cluster, "/diagnosis") }
+        }
         ProblemKind::Replication if is_alarm(problem, snapshot) => Remedy::page("Diagnose", cluster, "/diagnosis"),
         // Nothing is to be done, or the buttons that help are not for this user.
         _ if problem.advice.is_none() || !problem.remedies.is_empty() => return None,
         ProblemKind::ServiceDown if problem.agent.is_none() => of_service(sentence!("Show why").into(), "/why")?,
-        ProblemKind::Connectivity | ProblemKind::Ricci => {
-            let node = problem.nodes.first()?;
-            Remedy::page(sentence!("Open {name}", name = node), cluster, &format!("/nodes/{}", part(node.as_str())))
+        ProblemKind::Connectivity | ProblemKind::Ricci => page_of_node(cluster, problem.nodes.first()?),
+        // The diagnosis examines the firewall, and gives the command that opens the port.
+        ProblemKind::ClientCheck if is_blocked(problem, snapshot) => {
+            Remedy::page("Check the firewall", cluster, "/diagnosis")
         }
+        ProblemKind::ClientCheck if who.may(Role::Operator) => logs_of(cluster, problem.services.first()?, who)?,
         ProblemKind::QuorumDevice => Remedy::page("Diagnose", cluster, "/diagnosis"),
         ProblemKind::NodeFailed | ProblemKind::NodeAbsent => return None,
         _ => of_service(sentence!("Open {name}", name = problem.services.first()?.bare()).into(), "")?,
     })
+}
+
+/// Whether the service answers on its owner, and not to the other nodes.
+fn is_blocked(problem: &Problem, snapshot: &Snapshot) -> bool {
+    let service = problem.services.first().and_then(|name| snapshot.live()?.service(name));
+    service.is_some_and(|service| service.checks.iter().any(|check| check.state == ClientCheckState::OwnerOnly))
 }
 
 /// The alarm of a folder has the same kind as a copy that catches up by itself.

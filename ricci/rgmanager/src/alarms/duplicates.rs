@@ -172,7 +172,7 @@ impl Duplicates {
             owner
         );
         let command = format!("ip address del {address}/{} dev {}", found.prefix, link.name);
-        let remedy = sentence!("Remove the address, unless the node itself needs it.");
+        let remedy = sentence!("Log in to {node} and remove the address, unless the node itself needs it.", node);
         Some(alarm(cause, remedy.with_command(sentence!("Run on {host}:", host = node), command)))
     }
 

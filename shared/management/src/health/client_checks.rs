@@ -30,11 +30,14 @@ fn problem(service: &ServiceStatus) -> Option<Problem> {
     let check = failed().find(|check| check.reaction == Some(Reaction::Recover)).or_else(|| failed().next())?;
     let node = service.owner.as_ref()?;
     let (summary, advice) = advice(&service.name, node, check);
+    let is_local_only = matches!(check.state, ClientCheckState::OwnerOnly | ClientCheckState::LoopbackOnly);
+    let consequence = sentence!("Clients may be unable to reach {name}", name = service.name.bare());
     Some(Problem {
         // An administrator who has frozen a service may have stopped its server on purpose.
         severity: if service.frozen { Severity::Warning } else { Severity::Error },
         nodes: vec![node.clone()],
         services: vec![service.name.clone()],
+        consequence: is_local_only.then(|| consequence.into()),
         cause: check.cause.clone(),
         since: check.since,
         next: check.reaction.map(|reaction| reaction.sentence().into()),

@@ -153,6 +153,12 @@ pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database:
             sentence!("Bring {nodes} back, and the database starts by itself.", nodes = super::problem::list(nodes)),
             sentence!("To start it now, and lose any data that exists only there:"),
         )
+    } else if let [node] = away.as_slice()
+        && status.node(node).is_some_and(|it| !it.online)
+    {
+        let advice =
+            sentence!("{node} is offline. Power it on or repair its network, and {name} starts by itself.", node, name);
+        (advice, lose_commits)
     } else if !away.is_empty() {
         (sentence!("Bring {nodes} back.", nodes = super::problem::list(&away)), lose_commits)
     } else if database.has_lost_first_start() {

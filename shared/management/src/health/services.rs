@@ -101,7 +101,7 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
         let is_shared = place >= of_cluster && problem.remedies.is_empty();
         let cause = problem.plain_cause().filter(|_| is_shared).unwrap_or(&problem.summary);
         let is_unknown = |name: &ServiceName| by_name.get(name).is_some_and(|it| unknown_owner(it).is_some());
-        problem.summary = match problem.services.as_slice() {
+        let summary = match problem.services.as_slice() {
             [] => continue,
             [_] if place >= of_cluster => continue,
             [only] if is_unknown(only) => {
@@ -113,6 +113,9 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
             [only] => sentence!("{service} is down: {cause}", service = only.bare(), cause).into(),
             several => sentence!("{count} services are down: {cause}", count = several.len(), cause).into(),
         };
+        problem.summary = summary;
+        // The consequence for one service would hide the others.
+        problem.consequence.take_if(|_| place >= of_cluster);
     }
 }
 
@@ -188,9 +191,7 @@ fn down(service: &ServiceStatus) -> Problem {
     let own = |summary| problem(service.name.as_str(), summary).agent(agent.clone());
     let is_down = sentence!("{name} is down", name);
     match (service.state, &service.waits_for) {
-        (ServiceState::Failed, _) => own(sentence!("{name} has failed", name))
-            .advice(sentence!("Make sure that {name} is stopped, then disable and enable it.", name))
-            .remedies([Remedy::Disable { service: full_name }]),
+        (ServiceState::Failed, _) => failed(service, own(sentence!("{name} has failed", name))),
         _ if service.reason.is_split_brain() => problem("split-brain", is_down)
             .cause(service.reason.sentence())
             .next(sentence!("The services stay disabled, because both sides may have changed their data."))
@@ -201,11 +202,11 @@ fn down(service: &ServiceStatus) -> Problem {
         _ if service.keeps_failing => keeps_failing(service),
         _ if service.next_attempt.is_some() => own(is_down)
             .next(sentence!("The cluster tries to start {name} again after a pause.", name))
-            .advice(sentence!("Remove the cause, then start {name}.", name))
+            .advice(advice_after_failure(name))
             .remedies([Remedy::Start { service: full_name }]),
-        (ServiceState::Stopped | ServiceState::Disabled, _) if service.failure.is_some() => own(is_down)
-            .advice(sentence!("Remove the cause, then start {name}.", name))
-            .remedies([Remedy::Start { service: full_name }]),
+        (ServiceState::Stopped | ServiceState::Disabled, _) if service.failure.is_some() => {
+            own(is_down).advice(advice_after_failure(name)).remedies([Remedy::Start { service: full_name }])
+        }
         // Services that wait for the same thing share the problem.
         (ServiceState::Stopped | ServiceState::Recoverable, Some(waits)) => problem(&waits.text(), is_down)
             .cause(waits.sentence())
@@ -218,6 +219,30 @@ fn down(service: &ServiceStatus) -> Problem {
     }
 }
 
+fn advice_after_failure(name: &str) -> Sentence {
+    sentence!("Look for the error in the logs of {name}. Correct it, then retry the start.", name)
+}
+
+/// A service that waits for an operator, because the cluster cannot be sure that it has stopped.
+fn failed(service: &ServiceStatus, problem: Problem) -> Problem {
+    let name = service.name.bare();
+    let problem = problem.remedies([Remedy::Disable { service: service.name.clone() }]);
+    let (Reason::StopFailed { node, resource }, Some(failure)) = (&service.reason, &service.failure) else {
+        return problem.advice(sentence!("Make sure that {name} is stopped, then disable and enable it.", name));
+    };
+    let resource = resource.0.split_once(':').map_or(resource.0.as_str(), |(_, own_name)| own_name);
+    problem
+        .consequence(sentence!("{name} may still be running on {node}, and cannot fail over", name, node))
+        .cause(failure_text(failure))
+        .agent(agent_failure(failure, failure.sentence()))
+        .advice(sentence!(
+            "Log in to {node} and stop {resource} manually. Then disable {name} and start it again.",
+            node,
+            resource,
+            name
+        ))
+}
+
 /// The same problem during the pauses and the attempts.
 fn keeps_failing(service: &ServiceStatus) -> Problem {
     let name = service.name.bare();
@@ -225,7 +250,7 @@ fn keeps_failing(service: &ServiceStatus) -> Problem {
     let mut problem = Problem::new(ProblemKind::ServiceDown, service.name.as_str(), summary)
         .since(service.last_transition)
         .next(sentence!("The cluster keeps trying to start {name}, with growing pauses.", name))
-        .advice(sentence!("Remove the cause, then start {name}.", name))
+        .advice(advice_after_failure(name))
         .remedies(service.next_attempt.map(|_| Remedy::Start { service: service.name.clone() }));
     if let Some(failure) = &service.failure {
         problem = problem.cause(failure_text(failure)).agent(agent_failure(failure, failure.sentence()));
