@@ -108,4 +108,4 @@ tests:
         alertname: ClusterDatabaseCommitsWait
         exp_alerts:
           - exp_labels: {severity: critical, cluster: alpha, service: 'service:db', state: commits-wait}
-            exp_annotations: {summary: 'service:db in cluster alpha cannot commit: no replica confirms'}
+            exp_annotations: {summary: 'service:db in cluster alpha cannot commit transactions, because no replica is confirming them'}

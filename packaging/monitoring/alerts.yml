@@ -43,7 +43,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.service }} in cluster {{ $labels.cluster }} cannot commit: no replica confirms"
+          summary: "{{ $labels.service }} in cluster {{ $labels.cluster }} cannot commit transactions, because no replica is confirming them"
       - alert: ClusterDatabaseAlone
         expr: ha_database_protection{state="alone"} == 1
         for: 5m

@@ -92,7 +92,10 @@ async fn require_fresh(app: &App, is_fresh: bool) -> Result<(), ApiError> {
     if is_fresh {
         return Ok(());
     }
-    Err(ApiError::refused(sentence!("{node} is not a fresh node of this rebuild", node = app.hostname)))
+    Err(ApiError::refused(sentence!(
+        "{node} is not one of the freshly installed nodes on which the cluster is being rebuilt",
+        node = app.hostname
+    )))
 }
 
 /// Saves the intents with which rgmanager forms the cluster.

@@ -675,7 +675,7 @@ impl Engine {
             let node = self.name_of(self.me);
             self.demote(
                 now,
-                sentence!("{node} is to be fenced; it stops its services", node),
+                sentence!("{node} is about to be fenced, so it is stopping its services", node),
                 ServicesToKeep::Nothing,
                 out,
             );

@@ -48,7 +48,10 @@ impl Engine {
         } else if matches!(request.command, Command::StartEmpty { .. })
             && self.replicated().is_some_and(|state| !state.supports(Feature::DataIdentity))
         {
-            let text = sentence!("a member runs an older release; upgrade all nodes, and reload rgmanager on each");
+            let text = sentence!(
+                "a node runs an older release of the cluster software; upgrade all nodes, and reload rgmanager on \
+                 each"
+            );
             out.actions.push(no(ResultCode::InvalidOperation, text));
         } else if matches!(self.departure, LeaveProgress::Restarting { .. }) && !self.defers_restart() {
             out.actions
@@ -190,7 +193,12 @@ impl Engine {
                 self.is_newer_deferred = true;
                 let version = conf.version;
                 let node = &name;
-                let text = sentence!("cluster.conf version {version} from {node} waits: {why}", version, node, why);
+                let text = sentence!(
+                    "cluster.conf version {version} from {node} cannot be activated yet: {why}",
+                    version,
+                    node,
+                    why
+                );
                 return self.publish(now, out, Subject::Node(name), FactKind::ConfRefused, text);
             }
             let why = match next {

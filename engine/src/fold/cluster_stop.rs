@@ -40,8 +40,11 @@ impl ReplicatedState {
         for &node in &self.power_off.awaited {
             let Some(seconds) = self.join_delay_s(conf, node) else { continue };
             let name = node_name(conf, node);
-            let text =
-                sentence!("{name} was powered off with the cluster; waiting up to {seconds} s for it", name, seconds);
+            let text = sentence!(
+                "{name} was powered off with the cluster; waiting up to {seconds} s for it to rejoin",
+                name,
+                seconds
+            );
             folded.fact(at, Subject::Node(name), FactSeverity::Info, FactKind::NodeLeft, text, None);
         }
     }

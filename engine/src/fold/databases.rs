@@ -57,8 +57,13 @@ impl ReplicatedState {
                 replication.saved_by.insert(from, failed.is_none());
                 if let Some(why) = failed {
                     let node = step.name_of(from);
-                    let text =
-                        sentence!("{node} cannot save the roles of database {database}: {why}", node, database, why);
+                    let text = sentence!(
+                        "{node} cannot save the record of which nodes are the primary and the replicas of \
+                             database {database}: {why}",
+                        node,
+                        database,
+                        why
+                    );
                     step.fact(FactSeverity::Error, FactKind::DatabaseChanged, text, None);
                 }
             }
@@ -171,12 +176,16 @@ impl ReplicatedState {
             let node = step.name_of(on);
             let term = roster.term;
             let (severity, text) = if is_forced {
-                let text = sentence!("Promoting {node} in database {database}; commits may be lost", node, database);
+                let text = sentence!(
+                    "Promoting {node} to primary of database {database}; committed transactions may be lost",
+                    node,
+                    database
+                );
                 (FactSeverity::Warning, text)
             } else {
                 (
                     FactSeverity::Info,
-                    sentence!("Promoting {node} in database {database} (term {term})", node, database, term),
+                    sentence!("Promoting {node} to primary of database {database} (term {term})", node, database, term),
                 )
             };
             step.fact(severity, FactKind::DatabaseChanged, text, None);
@@ -213,7 +222,10 @@ impl ReplicatedState {
                 step.fact(severity, FactKind::DatabaseChanged, text, None);
             }
             if is_synchronous && before.guarantors.contains(&before.primary) && !guarantors.contains(&before.primary) {
-                let text = sentence!("Every commit of database {database} is on two nodes", database);
+                let text = sentence!(
+                    "Every committed transaction of database {database} is now stored on two nodes",
+                    database
+                );
                 step.fact(FactSeverity::Info, FactKind::DatabaseChanged, text, None);
             }
             let timeline = before.timeline.or(replication.unrecorded_timeline());
@@ -231,11 +243,14 @@ impl ReplicatedState {
             return Some(sentence!("unfreeze the service first (clusvcadm -U)"));
         }
         if matches!(command, Command::StartEmpty { .. }) {
-            let text = sentence!("the database does not wait for lost data now; see clustat --why");
+            let text = sentence!(
+                "the database can be started empty only while it is waiting because its data is lost, which is \
+                 not the case now; see clustat --why"
+            );
             return Some(text).filter(|_| !view.can_start_empty());
         }
         let (Command::RebuildCopy { node: name, .. } | Command::DiscardData { node: name, .. }) = command else {
-            let text = sentence!("accepting a loss would not start the database now; see clustat --why");
+            let text = sentence!("accepting data loss would not allow the database to start now; see clustat --why");
             return Some(text).filter(|_| !view.can_accept_loss());
         };
         let Some(node) = conf.node(name).map(|node| node.id).filter(|node| view.is_copy_node(*node)) else {
@@ -244,11 +259,15 @@ impl ReplicatedState {
         if view.replication.links().is_none() {
             Some(sentence!("a new replica needs a running primary; start the service first"))
         } else if view.record.owner == Some(node) {
-            Some(sentence!("{name} has the primary; relocate the service first", name))
+            Some(sentence!("{name} is running the primary database; relocate the service to another node first", name))
         } else if !view.wants_copy(node) {
             Some(sentence!("{name} cannot run services now; check its status with clustat", name))
         } else if matches!(command, Command::RebuildCopy { .. }) && view.needs_discard(node) {
-            Some(sentence!("{name} has data that the primary may not have; save what you need, then discard it", name))
+            Some(sentence!(
+                "{name} holds data that may be missing on the primary; back up what you need, then discard the \
+                 data on that node",
+                name
+            ))
         } else {
             None
         }
@@ -591,7 +610,12 @@ impl Replication {
                 }
                 Condition::Foreign if report.purpose == JobPurpose::Follow => Some((
                     FactSeverity::Warning,
-                    sentence!("{node} has other data in the folder of database {database}", node, database),
+                    sentence!(
+                        "The data directory of database {database} on {node} contains data that does not belong \
+                         to this database",
+                        node,
+                        database
+                    ),
                 )),
                 _ => None,
             };

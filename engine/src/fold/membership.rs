@@ -99,7 +99,8 @@ impl ReplicatedState {
         let nodes = names(conf, state.members.keys().copied());
         let (severity, text) = if is_alone {
             let text = sentence!(
-                "{node} is alone and has no quorum; it runs only the services that need no fencing",
+                "{node} is running on its own without quorum, so it runs only the services that do not \
+                     require fencing",
                 node = nodes
             );
             (FactSeverity::Warning, text)
@@ -183,7 +184,8 @@ impl ReplicatedState {
                 }
                 let text = if !conf.needs_fencing() {
                     sentence!(
-                        "{name} stopped responding; its services fail over unless it still answers for them",
+                        "{name} stopped responding; its services will fail over unless their IP addresses are \
+                             still reachable on that node",
                         name
                     )
                 } else {

@@ -63,14 +63,14 @@ impl ReplicatedState {
         let name = node_name(conf, node);
         let text = if conf.services_without_fencing().next().is_some() {
             sentence!(
-                "{node} and the rest of the cluster confirmed each other off during a network split; all services \
-                 that need fencing are being disabled",
+                "During a network split, {node} and the rest of the cluster were each confirmed as powered \
+                     off on the other side; all services that need fencing are being disabled",
                 node = name
             )
         } else {
             sentence!(
-                "{node} and the rest of the cluster confirmed each other off during a network split; all services \
-                 are being disabled",
+                "During a network split, {node} and the rest of the cluster were each confirmed as powered \
+                     off on the other side; all services are being disabled",
                 node = name
             )
         };

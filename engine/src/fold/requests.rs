@@ -171,9 +171,10 @@ impl ReplicatedState {
             Command::Relocate { to: None, .. } if self.lacks_standby(conf, service) => {
                 refuse(ResultCode::Failure, DatabaseReason::NoCurrentCopy { commits_wait: false }.sentence())
             }
-            Command::Relocate { to: None, .. } if self.lacks_replica(conf, service) => {
-                refuse(ResultCode::Failure, sentence!("no other instance can be promoted; see clustat --why"))
-            }
+            Command::Relocate { to: None, .. } if self.lacks_replica(conf, service) => refuse(
+                ResultCode::Failure,
+                sentence!("no other instance can be promoted to primary; see clustat --why"),
+            ),
             Command::Relocate { to: None, .. } => self
                 .lack_of_successor(conf, service)
                 .map_or(RequestDisposition::Order, |lack| refuse(ResultCode::Failure, lack)),

@@ -104,7 +104,7 @@ impl ReplicatedState {
         } else if methods.iter().all(|method| method.is_watchdog()) && self.watchdog_wait_ms(conf, id).is_none() {
             Some(sentence!("its watchdog is not armed"))
         } else if !methods.iter().any(|method| self.may_use(conf, id, method)) {
-            Some(sentence!("the cluster relies on none of its fence methods"))
+            Some(sentence!("the cluster does not trust any of the node's fence methods"))
         } else if self.services.get(service).is_some_and(|record| record.keeps_failing()) {
             Some(sentence!("the service keeps failing right after it starts"))
         } else if self.locked {
@@ -120,8 +120,14 @@ impl ReplicatedState {
         };
         let node = node_name(conf, id);
         let text = match &obstacle {
-            Some(why) => sentence!("{service} failed its check, but {node} is not fenced: {why}", service, node, why),
-            None => sentence!("{service} failed its check; its recovery policy fences {node}", service, node),
+            Some(why) => {
+                sentence!("{service} failed its check, but {node} will not be fenced: {why}", service, node, why)
+            }
+            None => sentence!(
+                "{service} failed its check; {node} will be fenced, as the recovery policy of the service requires",
+                service,
+                node
+            ),
         };
         folded.fact(
             at,

@@ -29,7 +29,10 @@ impl ReplicatedState {
             let node = &name;
             let check = &target.name;
             let (severity, text) = match (target.reached, target.weight) {
-                (true, None) => (FactSeverity::Info, sentence!("{node} reaches {target} again", node, target = check)),
+                (true, None) => (
+                    FactSeverity::Info,
+                    sentence!("{node} can reach the connectivity target {target} again", node, target = check),
+                ),
                 (false, None) => {
                     (FactSeverity::Warning, sentence!("{node} does not reach {target}", node, target = check))
                 }

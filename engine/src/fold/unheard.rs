@@ -32,8 +32,8 @@ impl ReplicatedState {
                 (false, false) => continue,
             };
             let text = sentence!(
-                "{service} was {intent} on {node} while the cluster was split, but it is {state} now; if you still \
-                 want this, {verb} it again",
+                "{service} was {intent} on {node} during a network split, but is now {state}; {verb} it again \
+                     if it should still be {intent}",
                 service,
                 intent = word,
                 node,

@@ -66,17 +66,30 @@ impl PrimaryObstacle {
     fn sentence(self, node: &NodeName) -> Sentence {
         match self {
             Self::NoRoom => {
-                sentence!("the primary does not move to {node}, whose disk is full or has failed recently", node)
+                sentence!(
+                    "the primary database will not move to {node}, because the disk of that node is full or has \
+                     failed recently",
+                    node
+                )
             }
             Self::NewerServer => {
-                sentence!("the primary does not return to {node} until the older instances are upgraded", node)
+                sentence!(
+                    "the primary database will not move back to {node} until the instances that run an older \
+                     version are upgraded",
+                    node
+                )
             }
             Self::OtherLocales => {
-                sentence!("the primary does not return to {node} until it reports the same locale versions", node)
+                sentence!(
+                    "the primary database will not move back to {node} until the locale versions on that node \
+                     match those of the current primary",
+                    node
+                )
             }
             Self::Lacks => {
                 sentence!(
-                    "the primary does not return to {node}, which is missing something that the database needs",
+                    "the primary database will not move back to {node}, because that node does not meet all \
+                         requirements of the database",
                     node
                 )
             }
@@ -102,7 +115,9 @@ impl Wait {
         Some(match self {
             Self::Obstacle(_) | Self::Node | Self::NextAttempt => return None,
             Self::Addresses(obstacle) => obstacle.reason(conf).sentence(),
-            Self::Successor => sentence!("waiting for another node to have the data and images of the service"),
+            Self::Successor => {
+                sentence!("waiting until the service's data and container images are available on another node")
+            }
             Self::Upgrade => sentence!("a member runs an older release that does not support this; upgrade it first"),
             Self::Agents(node) => sentence!("waiting for the resource agents on {node}", node = name(node)),
             Self::Preparation(node) => sentence!("waiting for {node} to prepare the move", node = name(node)),
@@ -110,9 +125,11 @@ impl Wait {
             Self::CatchUp(node) => sentence!("waiting for the instance on {node} to catch up", node = name(node)),
             Self::FitCopy(node, why) => why.sentence(&name(node)),
             Self::OwnCopies => sentence!("waiting for the nodes to start or stop their instances"),
-            Self::PromotionScore => sentence!("waiting for the agent to give an instance a promotion score"),
+            Self::PromotionScore => sentence!(
+                "waiting for the resource agent to report which instance can be promoted (its promotion score)"
+            ),
             Self::Copies(service) => sentence!("waiting for the instances of {service} to start", service),
-            Self::Start(service) => sentence!("waiting for {service}, which starts first", service),
+            Self::Start(service) => sentence!("waiting for {service}, which must start first", service),
             Self::Move(service) => sentence!("waiting for {service} to move or stop", service),
         })
     }

@@ -93,6 +93,6 @@ fn excluded(service: &Service, nodes: &[NodeId], load: &Load<'_>) -> Reason {
     let allowed: Vec<NodeId> = nodes.iter().copied().filter(|node| is_allowed(conf, service, *node)).collect();
     let of_node = |node: &NodeId| Some(load.veto(*node, service)?.sentence(&node_name(conf, *node)));
     let named = allowed.iter().take(NODES_NAMED).filter_map(of_node);
-    let more = (allowed.len() > NODES_NAMED).then(|| sentence!("the other nodes are excluded, too"));
+    let more = (allowed.len() > NODES_NAMED).then(|| sentence!("the remaining nodes cannot run the service either"));
     Reason::Excluded { why: Text::clauses(named.chain(more).map(Text::from)) }
 }

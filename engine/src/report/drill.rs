@@ -45,17 +45,24 @@ impl Engine {
             return Err(refuse(sentence!("{service} is not running on exactly one node", service)));
         };
         if record.frozen || joined.state.locked {
-            return Err(refuse(sentence!("{service} is frozen or locked and would not be recovered", service)));
+            return Err(refuse(sentence!(
+                "{service} is frozen, or all services are locked, so the cluster would not recover it after a failure",
+                service
+            )));
         }
         let Some(resource) = stop_order(configured).into_iter().next() else {
-            return Err(refuse(sentence!("{service} has no resource that can fail", service)));
+            return Err(refuse(sentence!(
+                "{service} has no resource that the drill could stop to simulate a failure",
+                service
+            )));
         };
         let is_other_user = |other: &&Service| other.name != *name && find(other, &resource.name).is_some();
         if let Some(other) = joined.conf.services.iter().find(is_other_user) {
             let resource = &resource.name;
             let other = other.name.bare();
             return Err(refuse(sentence!(
-                "{other} also uses {resource}; choose a node for the drill",
+                "the drill cannot stop {resource}, because {other} also uses it; run the drill on a node \
+                     instead of a service",
                 other,
                 resource
             )));
@@ -63,7 +70,8 @@ impl Engine {
         let above = path(&configured.tree, &resource.name).unwrap_or_default();
         if resource.isolation.max_failures > 0 || above.iter().any(|part| part.isolation.independent_subtree > 0) {
             return Err(refuse(sentence!(
-                "a failure of {resource} is tolerated or repaired in place; choose a node for the drill",
+                "a failure of {resource} would only be tolerated or repaired locally, without recovering the \
+                     whole service; run the drill on a node instead",
                 resource = resource.name
             )));
         }

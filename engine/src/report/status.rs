@@ -139,7 +139,11 @@ impl Engine {
             let domain = service.domain.as_ref()?;
             let cause =
                 sentence!("{name} runs on {node}, outside its restricted failover domain {domain}", name, node, domain);
-            let advice = sentence!("Add {node} to the domain. Or make a node of the domain available, and run:", node);
+            let advice = sentence!(
+                "Add {node} to the failover domain. Alternatively, bring one of the nodes in the domain online, \
+                 then run:",
+                node
+            );
             let remedy = Alarm::remedy_with(advice, format!("clusvcadm -r {}", shell_word(name)));
             let since = record.last_transition.unwrap_or_default();
             Some(Alarm { service: Some(name.clone()), ..Alarm::new(AlarmKind::OutsideDomain, cause, remedy, since) })
@@ -154,7 +158,8 @@ impl Engine {
         let unused = conflict.versions.iter().find(|it| it.node == id && it.digest != state.conf.digest)?;
         let node = self.name_of(id);
         let cause = sentence!(
-            "cluster.conf was changed on both sides of a network split, and version {version} of {node} is not in use",
+            "cluster.conf was changed on both sides of a network split, and the changes made on {node} \
+                 (version {version}) are not in effect",
             version = unused.version,
             node
         );

@@ -375,7 +375,8 @@ fn pairs(members: &[&Node], services: usize) -> Result<Vec<Trial>, Refusal> {
     }
     if trials.len().saturating_mul(services) > PAIRS_WORK_MAX {
         let text = sentence!(
-            "{pairs} pairs of nodes with {services} services are too many to try; try single failures",
+            "there are too many combinations to simulate ({pairs} pairs of nodes with {services} services); \
+                 simulate single failures instead",
             pairs = trials.len(),
             services
         );

@@ -223,12 +223,18 @@ fn after_test(
 ) -> Test {
     let queue = Queue { state, conf, eligible_nodes: &eligible_nodes(state), load: &Load::of(state, conf) };
     let (outcome, why) = if record.owner.is_some() || !queue.waits_for(name, service) {
-        (TestOutcome::Passes, sentence!("the service starts after {service}, but does not wait for it now", service))
+        (
+            TestOutcome::Passes,
+            sentence!(
+                "the service is configured to start after {service}, but does not need to wait for it at the moment",
+                service
+            ),
+        )
     } else {
         // Until the other one has a node, a third service may take its place.
         let is_placed = state.services.get(service).is_some_and(|other| other.owner.is_some());
         let outcome = if is_placed { TestOutcome::Blocks } else { TestOutcome::Told };
-        (outcome, sentence!("the service starts after {service}, which is starting", service))
+        (outcome, sentence!("the service is configured to start after {service}, which is still starting", service))
     };
     Test::Rule { rule: RuleKind::After, outcome, why }
 }

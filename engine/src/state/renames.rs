@@ -19,7 +19,10 @@ impl ReplicatedState {
                 sentence!("cannot rename {old} to {new}: another service has the name {name}", old, new, name)
             };
             if next.service(old).is_some() {
-                return Some((why(old), sentence!("apply the rename first, then use the name again")));
+                return Some((
+                    why(old),
+                    sentence!("apply the rename first, then reuse the old name in a separate change"),
+                ));
             }
             let hint = sentence!("remove or rename that service first, and wait until it has stopped");
             self.services.contains_key(new).then(|| (why(new), hint))

@@ -62,7 +62,7 @@ pub(super) async fn as_page(request: Request, next: Next) -> Response {
         StatusCode::PAYLOAD_TOO_LARGE => ("Request too large", TOO_LARGE),
         StatusCode::NOT_FOUND => ("Not found", "This page does not exist."),
         StatusCode::METHOD_NOT_ALLOWED => {
-            ("Method not allowed", "This address does not support the request. Nothing was changed.")
+            ("Method not allowed", "This URL does not support this type of request. Nothing was changed.")
         }
         _ => ("Invalid request", "The address or form is incomplete. Nothing was changed."),
     };

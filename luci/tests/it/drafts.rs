@@ -214,7 +214,7 @@ async fn errors_that_were_there_before_keep_nobody_from_changing_something_else(
     add_service(&mut anna, "news").await;
     let review = anna.get(DRAFT).await;
     assert!(!review.text().contains("before you apply this draft"), "{}", review.text());
-    assert!(review.text().contains("the active version has the same error"), "{}", review.text());
+    assert!(review.text().contains("this error is already in the active configuration"), "{}", review.text());
     // A new error is refused at once.
     let web = "/clusters/alpha/services/service:web";
     let fields = [("autostart", "on"), ("recovery", "relocate"), ("domain", "nowhere")];

@@ -70,7 +70,9 @@ async fn undo_keeps_the_edits_of_an_open_draft() {
     scene.prefer_node2("draft").await;
     let undo = "/clusters/alpha/configure/versions/2/bring-back";
     let question = scene.browser.get(undo).await;
-    assert!(question.text().contains("keeps its other changes") && button(&question, "confirm").contains("Preview…"));
+    assert!(
+        question.text().contains("already in the draft are kept") && button(&question, "confirm").contains("Preview…")
+    );
     let preview = scene.press(undo, undo).await;
     let text = scene.browser.get(&preview).await.text();
     assert!(text.contains("priority of node node2 2 → 1") && text.contains("failover domain west removed"), "{text}");

@@ -81,9 +81,13 @@ pub(super) async fn perform(app: &App, step: ApplicationStep) -> Result<Applicat
             let path = format!("{}/{}", application.data_folder(), hand_back::HANDED_BACK);
             Box::pin(hand_back::hand_back(&unadopted(&application)?)).await.map(|()| match Path::new(&path).exists() {
                 true => {
-                    sentence!("{name} runs with plain Compose; a spare copy of its volumes is in {path}", name, path)
+                    sentence!(
+                        "{name} now runs directly under Docker Compose; a spare copy of its volumes is in {path}",
+                        name,
+                        path
+                    )
                 }
-                false => sentence!("{name} runs with plain Compose", name),
+                false => sentence!("{name} now runs directly under Docker Compose", name),
             })
         }
         ApplicationStep::Release { application } => release(&unadopted(&application)?).await,
@@ -118,7 +122,7 @@ fn require_mark(application: &Application, mark: Option<String>) -> Result<(), A
 fn require_store_mark(application: &Application, mark: &str) -> Result<(), ApiError> {
     match application.store_path().zip(store::mark_file(application)) {
         Some((store, file)) if !has_mark(&file, mark) => Err(ApiError::refused(sentence!(
-            "{store} is not the same folder on all nodes; enter one that all of them mount, as store=PATH",
+            "{store} is not the same folder on all nodes; use store=PATH to enter a folder that all nodes mount",
             store
         ))),
         _ => Ok(()),
@@ -136,7 +140,11 @@ fn require_store(conf: Option<&Conf>, application: &Application) -> Result<(), A
     let mut all = conf.iter().flat_map(|conf| &conf.services).flat_map(Application::all_of);
     if all.any(|it| it.project == application.project && it.store_path() != application.store_path()) {
         let name = &application.project;
-        return Err(ApiError::refused(sentence!("{name} has a store; upgrade luci or ccs first", name)));
+        return Err(ApiError::refused(sentence!(
+            "{name} keeps its volumes in a separate folder (store), which this version of luci or ccs does not \
+             support; upgrade luci or ccs first",
+            name
+        )));
     }
     Ok(())
 }

@@ -209,7 +209,9 @@ pub(crate) async fn set_copy_aside(
     let holds_data =
         |found: &ServerDetails| !matches!(found.contents, databases::Contents::Nothing | databases::Contents::Fresh);
     let Some(found) = find(&query).await?.filter(holds_data) else {
-        return Ok(Json(StorageStepResult { text: sentence!("no data to set aside").into() }));
+        return Ok(Json(StorageStepResult {
+            text: sentence!("there is no existing data that needs to be moved aside").into(),
+        }));
     };
     let directory = found.data.display().to_string();
     // A folder that the client names must be one of this server.

@@ -221,7 +221,7 @@ fn credentials(app: &App, setup: &Setup) -> Result<Option<Credentials>, ApiError
 async fn installed_units(setup: &Setup) -> Result<Vec<Program>, ApiError> {
     let mut found = Vec::new();
     for unit in setup.unit.iter().chain(&setup.units) {
-        let missing = || ApiError::refused(sentence!("systemd on this node does not know {unit}", unit));
+        let missing = || ApiError::refused(sentence!("the systemd unit {unit} does not exist on this node", unit));
         found.push(programs::unit(unit).await?.ok_or_else(missing)?);
     }
     Ok(found)

@@ -32,7 +32,11 @@ pub(super) async fn open_paths(ctx: &Context, reviewed: Option<FileSet>, is_aske
     if let Some(files) = reviewed {
         let is_open =
             lock(&ctx.kept.reviewed).as_ref().is_some_and(|(open, at)| *open == files && at.elapsed() < REVIEW_LIFE);
-        return if is_open { Ok(files) } else { Err(sentence!("another preview has begun; try again")) };
+        return if is_open {
+            Ok(files)
+        } else {
+            Err(sentence!("another preview was started in the meantime; try again"))
+        };
     }
     let is_valid = |Proposal { files, declared, at, .. }: &Proposal| {
         at.elapsed() < PROPOSAL_LIFE && *declared == ctx.files && files.objection(&ctx.conf, &ctx.name).is_none()
@@ -142,7 +146,7 @@ pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: ScanTrigger)
     let source = proposed_with(ctx, owner, &linked);
     Ok(ScanResponse::Problem {
         cause: sentence!(
-            "{node} has other settings for {name} than {owner}: {files}",
+            "The settings of {name} on {node} differ from those on {owner}: {files}",
             node,
             name,
             owner,
@@ -176,7 +180,7 @@ async fn look_beyond_settings(
         let details = those(found, &[DifferenceKind::Details]);
         skipped.extend((!details.is_empty()).then(|| {
             let files = file_list(&details);
-            sentence!("whether it matters that keys, binary contents or rights differ in {files}", files)
+            sentence!("whether the different keys, binary contents or permissions in {files} affect the service", files)
         }));
         return Ok(ScanResponse::Compared { skipped });
     }
@@ -185,14 +189,15 @@ async fn look_beyond_settings(
     let source = proposed_with(ctx, owner, &roots);
     Ok(ScanResponse::Problem {
         cause: sentence!(
-            "{node} has other program files for {name} than {owner}: {files}",
+            "The program files of {name} on {node} differ from those on {owner}: {files}",
             node = ctx.me,
             name = ctx.name.bare(),
             owner,
             files = file_list(&Vec::from_iter(differing.into_keys()))
         ),
         remedy: sentence!(
-            "Install the same release on both nodes. A small folder without data can follow the service instead."
+            "Install the same release on both nodes. If the programs are in a small folder without data, the \
+                 cluster can synchronize that folder instead."
         )
         .with_command(sentence!("To use the files of {from}, run:", from = owner), source_command(&ctx.name, &source)),
         source: Some(source),

@@ -18,20 +18,26 @@ pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan,
     let name = ctx.name.bare();
     let files = file_list(&plan.held);
     let mut cause = sentence!(
-        "{node} has other settings for {name} than {owner} in files that name a node, and are not copied: {files}",
+        "The settings of {name} on {node} differ from those on {owner} in files that are not copied because \
+             they contain a node name or address: {files}",
         node,
         name,
         owner,
         files
     );
     if !plan.take.is_empty() {
-        cause = sentence!("{cause}; the changes to {files} wait for them", cause, files = file_list(&plan.take));
+        cause = sentence!(
+            "{cause}; until that is resolved, the changes to {files} are not copied either",
+            cause,
+            files = file_list(&plan.take)
+        );
     }
     // The command would delete these on every node.
     let absent: Vec<String> = plan.held.iter().filter(|path| !version.tree.contains_key(*path)).cloned().collect();
     if !absent.is_empty() {
         let remedy = sentence!(
-            "{owner} does not have {files}. Create such a file there, delete it on {node}, or add the comment node-specific.",
+            "{owner} does not have {files}. Create each file there, delete it on {node}, or add the comment \
+                 node-specific to the file.",
             owner,
             files = file_list(&absent),
             node
@@ -43,8 +49,10 @@ pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan,
         true => FileSource { also, ..FileSource::of(owner) },
         false => FileSource { also, version: version.id().to_string(), ..FileSource::of(node) },
     };
-    let remedy = sentence!("Make the change on both nodes, or add the comment node-specific.")
-        .with_command(sentence!("To copy such a file as it is, run:"), source_command(&ctx.name, &source));
+    let remedy = sentence!(
+        "Make the change on both nodes. If the difference is intended, add the comment node-specific to the file."
+    )
+    .with_command(sentence!("To copy these files unchanged anyway, run:"), source_command(&ctx.name, &source));
     ScanResponse::Problem { cause, remedy, source: Some(source) }
 }
 
@@ -59,10 +67,22 @@ pub(super) fn of_conflict(
     let files = file_list(paths);
     let cause = match conflict {
         Conflict::Edited => {
-            sentence!("{node} has changes to the files of {name} that {owner} lacks: {files}", node, name, owner, files)
+            sentence!(
+                "The files of {name} on {node} contain changes that are missing on {owner}: {files}",
+                node,
+                name,
+                owner,
+                files
+            )
         }
         Conflict::Newer => {
-            sentence!("{name} runs on {owner} with older files than {node} has: {files}", name, owner, node, files)
+            sentence!(
+                "{name} runs on {owner}, where these files are older than on {node}: {files}",
+                name,
+                owner,
+                node,
+                files
+            )
         }
         Conflict::Forked => {
             sentence!("The files of {name} were changed on both {owner} and {node}: {files}", name, owner, node, files)
@@ -70,7 +90,8 @@ pub(super) fn of_conflict(
     };
     let source = FileSource::of(from);
     let remedy = sentence!(
-        "{node} gets no files until you choose which node's files to use; the others are kept as a version.",
+        "No files are copied to {node} until you choose which node's files to use. The replaced files are \
+             saved as an earlier version.",
         node
     )
     .with_command(sentence!("To use the files of {from}, run:", from), source_command(&ctx.name, &source));

@@ -242,8 +242,8 @@ impl Context {
     pub(super) async fn test(&self) -> Result<Vec<Text>> {
         match self.app.rgmanager.ask(&SocketRequest::TestFiles { service: self.name.clone() }, TEST_WAIT).await {
             Ok(Reply::Failures { failures: Some(failures) }) => Ok(failures),
-            Err(SocketError::Told(what)) => Err(sentence!("their test has not checked {what}", what)),
-            _ => Err(sentence!("their test has no result")),
+            Err(SocketError::Told(what)) => Err(sentence!("the test of the files did not check {what}", what)),
+            _ => Err(sentence!("the test of the files returned no result")),
         }
     }
 }

@@ -136,15 +136,15 @@ pub(super) fn problem(replica: &mut Replica, ctx: &Context) -> Result<Option<Sca
     // The remaining changes may be harmless, and the replaced version would undo the correction.
     if replica.is_edited_since(&fallback, &disk)? {
         let cause = sentence!(
-            "After a failed start on {node}, {name} went back to version {id} of its files, and still lacks your \
-                changes to {files}",
+            "After a failed start on {node}, the cluster went back to version {id} of the files of {name}, \
+                 and your changes to {files} are still missing",
             node = ctx.me,
             name = ctx.name.bare(),
             id = fallback.used,
             files = file_list(&reverted)
         );
         let remedy = sentence!(
-            "Your changes are kept in {folder} on {node}. Make them again on the owner.",
+            "Your changes are saved in {folder} on {node}. Apply them again on the node that runs the service.",
             folder,
             node = ctx.me
         )
@@ -160,11 +160,12 @@ pub(super) fn problem(replica: &mut Replica, ctx: &Context) -> Result<Option<Sca
     );
     let restore = format!("{} version={}", sync_command(&ctx.name, &ctx.me), fallback.replaced);
     let remedy = sentence!(
-        "Your changes are kept in {folder} on {node}. Correct them, and make them again on the owner.",
+        "Your changes are saved in {folder} on {node}. Correct them, and apply them again on the node that \
+             runs the service.",
         folder,
         node = ctx.me
     )
-    .with_command(sentence!("To put them back as they were, run:"), restore)
+    .with_command(sentence!("To restore your changes without correcting them, run:"), restore)
     .with_command(sentence!("To discard them, run:"), keep);
     Ok(Some(ScanResponse::Problem { cause, remedy, source: None }))
 }

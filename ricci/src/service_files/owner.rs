@@ -66,7 +66,7 @@ fn unsettled(replica: &mut Replica, ctx: &Context) -> Result<(ScanResponse, bool
     }
     if is_missed && !plan.take.is_empty() && plan.held.is_empty() {
         let cause = sentence!(
-            "{name} runs on {owner} with older files than {node} has: {files}",
+            "{name} runs on {owner}, where these files are older than on {node}: {files}",
             name,
             owner,
             node,
@@ -119,7 +119,7 @@ async fn look_at_edits(
     let Some((edits, vanished, candidate)) = choose.await? else { return Ok(rest) };
     let recorded = match vanished {
         Some(path) => Err(sentence!("{path} is missing or empty", path)),
-        None if has_conflict => Err(sentence!("they were made while the node was a standby")),
+        None if has_conflict => Err(sentence!("the changes were made while the service was not running on this node")),
         None => record(ctx, memory, candidate, occasion).await,
     };
     let Err(why) = recorded else { return Ok(if memory.edited.is_some() { rest } else { ScanResponse::Fine }) };
@@ -128,7 +128,7 @@ async fn look_at_edits(
     let command = sync_command(&ctx.name, &ctx.me);
     Ok(ScanResponse::Problem {
         cause: sentence!(
-            "The standbys of {name} do not get the changes to {files} on {node}: {why}",
+            "The changes to {files} on {node} are not copied to the failover nodes of {name}: {why}",
             name,
             files = file_list(&edits),
             node,
@@ -147,13 +147,13 @@ fn of_restless(ctx: &Context, paths: &[String]) -> ScanResponse {
     let files = file_list(paths);
     ScanResponse::Problem {
         cause: sentence!(
-            "Files of {name} change all the time on {node}, and are not copied: {files}",
+            "These files of {name} are not copied, because they change constantly on {node}: {files}",
             name,
             node,
             files
         ),
         remedy: sentence!("The other files are copied.").with_command(
-            sentence!("If the server writes such a file, run:"),
+            sentence!("If the server itself writes these files, exclude them by running:"),
             format!("{} except={}", sync_command(&ctx.name, node), shell_word(&except)),
         ),
         source: None,
@@ -163,7 +163,7 @@ fn of_restless(ctx: &Context, paths: &[String]) -> ScanResponse {
 fn obstacle(ctx: &Context, occasion: ScanTrigger) -> Option<Sentence> {
     let own = ctx.shown().filter(|_| ctx.owner() == Some(&ctx.me));
     match own.filter(|service| service.is_served() || occasion == ScanTrigger::Move) {
-        None => Some(sentence!("the service does not serve its clients there")),
+        None => Some(sentence!("the service is not answering clients on that node")),
         Some(service) if service.frozen => Some(sentence!("the service is frozen")),
         Some(_) => packages::is_working().then(|| sentence!("packages are being installed")),
     }

@@ -169,7 +169,12 @@ pub(crate) async fn install(
     packed: (PackedFiles, Vec<PackedVersion>),
 ) -> Result<()> {
     let conf = context::conf(app).await?;
-    let invalid = || sentence!("the files of {name} in the archive do not fit its paths", name = service.bare());
+    let invalid = || {
+        sentence!(
+            "the files of {name} in the archive do not match the paths that the service synchronizes",
+            name = service.bare()
+        )
+    };
     let instance = conf.service(service).ok_or_else(invalid)?.instance();
     if let Some(objection) = files.objection(&conf, service) {
         return Err(objection);

@@ -94,9 +94,10 @@ pub(super) async fn compare(ctx: &Context, owner: &NodeName) -> Result<ReleaseCo
     }
     if !large_targets.is_empty() {
         let files = file_list(&large_targets);
-        found
-            .skipped
-            .push(sentence!("{files}, to which links lead, because the comparison has reached its limits", files));
+        found.skipped.push(sentence!(
+            "{files} (the targets of symbolic links), because the comparison has reached its limits",
+            files
+        ));
     }
     Ok(found)
 }

@@ -39,7 +39,7 @@ pub(super) async fn fetch(
     if let Some(version) = offer.version.take() {
         memory.offered = None;
         if !version.fits(&ctx.files) {
-            return Err(sentence!("{node} has other paths in its cluster.conf", node));
+            return Err(sentence!("cluster.conf on {node} lists different paths to synchronize", node));
         }
         let wanted = Arc::clone(&version);
         ctx.replica(move |replica, _| {
@@ -169,7 +169,7 @@ pub(super) async fn look(
         Err(why) if plan.take.is_empty() => ScanResponse::Unchecked(why),
         Err(why) => ScanResponse::Problem {
             cause: sentence!(
-                "{node} lacks the latest changes to {files} of {name}: {why}",
+                "{node} has not received the latest changes to {files} of {name}: {why}",
                 node,
                 files = file_list(&plan.take),
                 name,

@@ -152,7 +152,7 @@ async fn perform(app: &Arc<App>, FilesStep { service, files, action, review }: F
     let begun = Instant::now();
     while action != FilesAction::Keep && ctx.files != files {
         if begun.elapsed() > ACTIVATION_WAIT {
-            return Err(sentence!("{node} has other paths in its cluster.conf", node = ctx.me));
+            return Err(sentence!("cluster.conf on {node} lists different paths to synchronize", node = ctx.me));
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
         ctx = ctx.renewed().await?;
@@ -184,7 +184,7 @@ async fn record(ctx: &Context, offers: Vec<Offer>) -> Result<Sentence> {
         replica.settle().map(|()| version)
     });
     let version = version.await?;
-    Ok(sentence!("{node} has version {id}", node = ctx.me, id = version.id()))
+    Ok(sentence!("{node} now has version {id} of the files", node = ctx.me, id = version.id()))
 }
 
 async fn choose(ctx: &Context, version: Option<String>, also: BTreeSet<String>) -> Result<Sentence> {
@@ -208,8 +208,8 @@ async fn choose(ctx: &Context, version: Option<String>, also: BTreeSet<String>) 
         let taking = taking.await?;
         if !taking.plan.is_whole() {
             return Err(sentence!(
-                "the version has different settings in files that contain a node name: {files}. Change them by hand, \
-                 or have them copied with also=",
+                "this version has different settings in files that contain a node name: {files}. Change these \
+                     files manually, or copy them anyway by listing them in also=",
                 files = file_list(&taking.plan.held)
             ));
         }
@@ -223,15 +223,15 @@ async fn take(ctx: &Context, memory: &mut ScanHistory, from: &NodeName, also: BT
     require_member(ctx, from)?;
     let offered = Box::pin(standby::fetch(ctx, memory, from)).await?;
     let (version, offer) =
-        offered.ok_or_else(|| sentence!("{node} has other paths in its cluster.conf", node = from))?;
+        offered.ok_or_else(|| sentence!("cluster.conf on {node} lists different paths to synchronize", node = from))?;
     let names = ctx.node_names(&offer.names);
     let also = FileSet { paths: also, ..FileSet::default() };
-    let result = sentence!("{node} has version {id}", node = ctx.me, id = version.id());
+    let result = sentence!("{node} now has version {id} of the files", node = ctx.me, id = version.id());
     let taking = ctx.replica(move |replica, ctx| replica.plan(&ctx.files, version, &names, Some(&also))).await?;
     let written = taking.plan.take.clone();
     let version = Arc::clone(&taking.version);
     let taken = standby::take(ctx, taking, true).await;
-    taken.map_err(|why| sentence!("{node} has not taken the new files: {why}", node = ctx.me, why))?;
+    taken.map_err(|why| sentence!("{node} has not applied the new files: {why}", node = ctx.me, why))?;
     ctx.replica(move |replica, _| replica.leave_unsettled(&version, offer.names, false)).await?;
     ctx.replica(|replica, _| replica.forget_fallback()).await?;
     Ok(with_written(ctx, result, &written))

@@ -149,7 +149,7 @@ pub(super) async fn connect(name: &str, discard: bool) -> Result<Sentence, ApiEr
         }
         run("drbdadm", &["connect", "--discard-my-data", name]).await?;
     }
-    Ok(sentence!("DRBD resource {name} takes the data of the other node", name))
+    Ok(sentence!("DRBD resource {name} is replacing its data with the data of the other node", name))
 }
 
 async fn wait_connected(resource: &Resource) -> Result<(), ApiError> {

@@ -134,7 +134,7 @@ pub(super) async fn grow(group: &str, volume: &str, size_mb: u64) -> Result<Sent
         Some(mount_point) => run("gfs2_grow", &[&mount_point]).await?,
         None => run("fsadm", &["--yes", "resize", &device]).await?,
     };
-    Ok(sentence!("{name} and its file system have {size}", name, size = size_text(size_mb << 20)))
+    Ok(sentence!("the size of {name} and its file system is now {size}", name, size = size_text(size_mb << 20)))
 }
 
 /// Follows "Changing a clvm/clustered VG to a shared VG" in lvmlockd(8).

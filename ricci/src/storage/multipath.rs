@@ -63,7 +63,7 @@ pub(super) async fn combine(blocks: &[PathBuf]) -> Result<(), ApiError> {
         let unmapped = blocks.iter().filter(|block| paths(block).iter().all(|path| map_of(path).is_none()));
         change_wwids("-w", &unmapped.map(|block| self::device(block)).collect::<Vec<_>>()).await?;
         return Err(refused(&sentence!(
-            "multipath does not take the disk {device}. Check the blacklist in /etc/multipath.conf.",
+            "multipath did not take over the disk {device}. Check the blacklist in /etc/multipath.conf.",
             device = device.display().to_string()
         )));
     }

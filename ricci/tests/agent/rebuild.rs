@@ -40,7 +40,7 @@ async fn node_with_a_configuration_refuses_every_step() {
         json!({ "install-files": { "service": "service:web", "node": "n1", "files": files, "contents": {} } });
     for action in [json!("begin"), install, prepare()] {
         let refusal = problem(step(&manager, &node, "a", action).await, 409, ProblemCode::Refused).await;
-        assert!(refusal.text.contains("not a fresh node"), "{}", refusal.text);
+        assert!(refusal.text.contains("not one of the freshly installed nodes"), "{}", refusal.text);
     }
 }
 

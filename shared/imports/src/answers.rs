@@ -60,7 +60,7 @@ impl Answers {
         for key in self.0.keys().filter(|key| self.text(key).is_some()) {
             let mut controls = report.questions.iter().flat_map(|question| &question.controls);
             let text = match controls.find(|control| control.key == *key).map(|control| control.is_switch) {
-                None => sentence!("the import has no question {key}", key = short(key)),
+                None => sentence!("the answer {key} does not match any question of this import", key = short(key)),
                 Some(true) if self.switch(key).is_none() => sentence!("the answer to {key} must be yes or no", key),
                 Some(_) => continue,
             };

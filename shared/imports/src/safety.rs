@@ -42,7 +42,7 @@ impl Fencing {
         let wants_watchdog = self.has_watchdog || answers.is_yes(WATCHDOG);
         if wants_watchdog && !can_use_watchdog {
             let text = "two nodes cannot be fenced by their watchdogs without a quorum device";
-            report.warning(place, "watchdog-two-nodes", text, "name a host for the quorum device");
+            report.warning(place, "watchdog-two-nodes", text, "enter a host for the quorum device");
         } else if wants_watchdog {
             let name = watchdog::NAME.to_owned();
             let agent = watchdog::AGENT.to_owned();

@@ -123,7 +123,7 @@ fn wanted(conf: &Conf, answers: &Answers, place: SourceLocation, report: &mut Re
         // A part that is not translated can be a shared disk.
         if service.skips_fencing && !service.autostart && !has_own_answer {
             let text = sentence!(
-                "{service} keeps its fencing, because it does not start automatically and may be incomplete",
+                "{service} still requires fencing, because it does not start automatically and may be incomplete",
                 service = short(service.name.bare())
             );
             let hint = sentence!("if it has no shared data, answer {key} with yes", key);

@@ -84,7 +84,9 @@ impl AdmissionState<'_> {
             Command::Relocate { .. } | Command::Migrate { .. } | Command::Enable { on: Some(_), .. }
                 if self.has_copies =>
             {
-                let text = sentence!("the service runs on every node of its failover domain; no node can be selected");
+                let text = sentence!(
+                    "the service runs on every node of its failover domain, so you cannot choose a node for it"
+                );
                 refused(ResultCode::InvalidOperation, text)
             }
             Command::Restart { .. } if self.has_copies => {

@@ -125,12 +125,16 @@ impl AttributeChange {
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.:#@".contains(letter);
         if !(1..=NAME_BYTES_MAX).contains(&self.name.len()) || !self.name.chars().all(is_plain) {
             let max = NAME_BYTES_MAX;
-            return Err(sentence!("the name of an attribute has 1 to {max} letters, digits or - _ . : # @", max));
+            return Err(sentence!(
+                "an attribute name must consist of 1 to {max} letters, digits or the characters - _ . : # @",
+                max
+            ));
         }
         let value = self.value.as_deref().unwrap_or_default();
         if value.len() > VALUE_BYTES_MAX || value.contains(|it: char| it.is_control() || "\"'`$\\".contains(it)) {
             return Err(sentence!(
-                "the value of {name} has more than {max} bytes, or a quote, $, backslash or control character",
+                "the value of {name} is longer than {max} bytes, or contains a quote, $, backslash or control \
+                     character",
                 name = self.name,
                 max = VALUE_BYTES_MAX
             ));

@@ -88,7 +88,9 @@ impl Survival {
         let mut single = self.single();
         match (single.next(), single.count()) {
             (None, _) if self.services == 0 => sentence!("No services are running"),
-            (None, _) if self.some_are_down => sentence!("Some services are down; no single failure stops the others"),
+            (None, _) if self.some_are_down => {
+                sentence!("Some services are down, but the running services would survive any single failure")
+            }
             (None, _) => match &self.unless {
                 Some(case) => sentence!("No single failure stops a service, unless {case}", case),
                 None => sentence!("No single failure stops a service"),
@@ -169,16 +171,22 @@ impl WeakPoint {
             WeakPointCause::NoQuorum { .. } => sentence!("The remaining nodes have no quorum."),
             WeakPointCause::NoFenceMethod { node } => sentence!("{node} has no fence method.", node),
             WeakPointCause::FencingFails { node } => sentence!("No remaining fence method can fence {node}.", node),
-            WeakPointCause::OnlySbdDisk => sentence!("Nodes reset when they lose their only SBD disk."),
+            WeakPointCause::OnlySbdDisk => {
+                sentence!("The nodes reboot themselves when they lose access to their only SBD disk.")
+            }
             WeakPointCause::RebootRequired { node } => {
-                sentence!("Recovery waits until {node} has rebooted or is confirmed off.", node)
+                sentence!(
+                    "Services are not recovered until {node} has rebooted or an administrator confirms that it is \
+                     off.",
+                    node
+                )
             }
             WeakPointCause::NoOtherNode { domain: Some(domain) } => {
                 sentence!("No other node of the restricted failover domain {domain} is available.", domain)
             }
             WeakPointCause::NoOtherNode { domain: None } => sentence!("No other node is available."),
             WeakPointCause::Blocked { reason } if is_lack_of_standby(reason) => {
-                sentence!("Commits wait for a replica, and none is left.")
+                sentence!("Database commits must be confirmed by a replica, but no replica would be left.")
             }
             // A failed trial never prevents a failover.
             WeakPointCause::Blocked { reason: Reason::Excluded { why } } if is_of_trial(why) => {
@@ -206,7 +214,8 @@ impl WeakPoint {
             }
             (WeakPointCause::FencingFails { .. }, Fault::FenceDevice { guests, .. }) if !guests.is_empty() => {
                 sentence!(
-                    "Add the watchdog, and a witness for two nodes. With VMware, use SBD, or let vSphere HA restart the guest."
+                    "Add the watchdog as a fence method; a two-node cluster also needs a witness for that. \
+                         With VMware, use SBD, or let vSphere HA restart the virtual machine."
                 )
             }
             (WeakPointCause::NoQuorum { .. }, Fault::Link { .. }) => {
@@ -220,13 +229,16 @@ impl WeakPoint {
             (WeakPointCause::NoFenceMethod { node }, _) => sentence!("Add a fence method for {node}.", node),
             (WeakPointCause::OnlySbdDisk, _) => sentence!("Set up SBD with three disks on separate storage systems."),
             (WeakPointCause::FencingFails { node }, Fault::PlugPulled { .. }) => {
-                sentence!("Add the watchdog, SBD or a power switch as a further fence method of {node}.", node)
+                sentence!("Add the watchdog, SBD or a power switch as an additional fence method for {node}.", node)
             }
             (WeakPointCause::FencingFails { node }, _) => {
                 sentence!("Add a second fence method for {node} that uses another device.", node)
             }
             (WeakPointCause::RebootRequired { .. }, _) => {
-                sentence!("Turn off `require_witness` if fencing is proven, or keep an operator on call.")
+                sentence!(
+                    "Turn off `require_witness` if fencing has passed a power cycle test. Otherwise, keep an \
+                     operator on call to confirm that a fenced node is off."
+                )
             }
             (WeakPointCause::NoOtherNode { domain: Some(domain) }, _) => {
                 sentence!("Add a node to failover domain {domain}, or bring its other nodes back.", domain)
@@ -241,10 +253,13 @@ impl WeakPoint {
                 sentence!("Unlock the services after maintenance.")
             }
             (WeakPointCause::Blocked { reason: Reason::DependencyMissing { service } }, _) => {
-                sentence!("Let {service} run on another node, too.", service = service.bare())
+                sentence!(
+                    "Allow {service}, which this service depends on, to run on another node as well.",
+                    service = service.bare()
+                )
             }
             (WeakPointCause::Blocked { reason: Reason::Excluded { why } }, _) if is_lack(why) || is_of_trial(why) => {
-                sentence!("Solve the problem of that node; see: clustat --problems")
+                sentence!("Fix the problem that keeps that node from running the service; see: clustat --problems")
             }
             (WeakPointCause::Blocked { reason: Reason::Excluded { .. } }, _) => {
                 sentence!("Add capacity or a node, or relax the placement rules.")
@@ -288,7 +303,10 @@ mod tests {
         two.weak_points.pop();
         assert_eq!(two.headline().text(), "No single failure stops a service");
         two.some_are_down = true;
-        assert_eq!(two.headline().text(), "Some services are down; no single failure stops the others");
+        assert_eq!(
+            two.headline().text(),
+            "Some services are down, but the running services would survive any single failure"
+        );
     }
 
     #[test]

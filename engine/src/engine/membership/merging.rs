@@ -62,8 +62,11 @@ impl Engine {
             let text = sentence!("{node} rejoins after a network split; its services keep running", node);
             self.demote(now, text, ServicesToKeep::Running, out);
         } else {
-            let text =
-                sentence!("{node} was on the losing side of a partition; it stops its services and rejoins", node);
+            let text = sentence!(
+                "{node} was on the losing side of a network split; it is stopping its services and will \
+                     rejoin the cluster",
+                node
+            );
             self.demote(now, text, ServicesToKeep::Nothing, out);
         }
     }

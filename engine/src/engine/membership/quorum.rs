@@ -119,7 +119,7 @@ impl Engine {
         let names = services.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(", ");
         let name = self.name_of(self.me);
         let text = sentence!(
-            "{node} has no quorum and cannot stop {services} in time; it reboots itself",
+            "{node} has no quorum and cannot stop {services} in time, so it is rebooting itself",
             node = name,
             services = names
         );

@@ -56,7 +56,10 @@ impl Engine {
             return;
         }
         self.joining.found_sent = false;
-        let text = sentence!("{node} is no longer alone; its services keep running", node = self.name_of(self.me));
+        let text = sentence!(
+            "{node} is no longer isolated from the cluster; its services keep running",
+            node = self.name_of(self.me)
+        );
         self.demote(now, text, ServicesToKeep::Running, out);
     }
 }

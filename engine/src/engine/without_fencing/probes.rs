@@ -229,7 +229,8 @@ impl Engine {
             }
             let node = self.name_of(id);
             let cause = sentence!(
-                "{node} hangs, but still answers for the floating IP of {name}, so some clients may not reach {owner}",
+                "{node} is hung but still responds on the floating IP of {name}, so some clients may not \
+                     reach the service on {owner}",
                 node,
                 name = watch.name.bare(),
                 owner = self.name_of(self.me)

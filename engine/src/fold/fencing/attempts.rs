@@ -198,8 +198,8 @@ impl ReplicatedState {
 fn tell_left_off(name: &NodeName, folded: &mut FoldEffects) {
     if let Some(fact) = folded.facts.iter_mut().rfind(|fact| fact.kind == FactKind::Fenced) {
         let text = sentence!(
-            "{fenced}. It was already off and may be suspended, so it stays off; discard its saved state before you \
-             start {name}",
+            "{fenced}. The machine was already off and may be suspended, so it was not powered on again; \
+                 discard its saved state before you start {name}",
             fenced = fact.text,
             name
         );

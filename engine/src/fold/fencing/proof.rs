@@ -128,7 +128,8 @@ pub(crate) fn tell_unwitnessed(conf: &Conf, by: NodeId, method: &str, report: &F
     let by = node_name(conf, by);
     let victim = node_name(conf, report.victim);
     let text = sentence!(
-        "{by} fenced {victim} with method {method}; services are recovered once {victim} reboots or an administrator confirms that it is off",
+        "{by} fenced {victim} with method {method}; its services will be recovered once {victim} reboots or \
+             an administrator confirms that it is off",
         by,
         victim,
         method

@@ -152,7 +152,7 @@ impl ServiceRecord {
         let (kind, text) = match state {
             ServiceState::Started => (
                 FactKind::ServiceStarting,
-                sentence!("Starting service {service} on every node of its domain", service),
+                sentence!("Starting service {service} on every node of its failover domain", service),
             ),
             _ => (
                 if state == ServiceState::Disabled { FactKind::ServiceDisabled } else { FactKind::ServiceStopped },

@@ -69,7 +69,7 @@ impl ServiceRecord {
         // A membership change has another time on each member, so that time must not enter the state.
         self.enter(ServiceState::Started, self.last_transition.unwrap_or_default(), reason);
         let text = sentence!(
-            "Service {service} stays on {from}: {to} has left before the migration began",
+            "Service {service} stays on {from}, because {to} left the cluster before the migration began",
             service = step.service,
             from = step.name_of(from),
             to = step.name_of(to)
@@ -134,8 +134,10 @@ impl ServiceRecord {
     pub(crate) fn migration_unknown(&mut self, step: &mut Step<'_>) {
         let to = self.migration.arriving.map(|to| step.name_of(to)).unwrap_or_default();
         let service = step.service;
-        let text =
-            sentence!("Service {service} is failed: rgmanager stopped on its owner during the migration", service);
+        let text = sentence!(
+            "Service {service} is marked as failed: rgmanager stopped on the source node during the migration",
+            service
+        );
         self.migration_lost(step, to, text.clone());
         self.fail_migration_order(step, ResultCode::Failure, text.text());
     }
@@ -187,7 +189,10 @@ impl ReplicatedState {
         let (code, text) = match (conf.node(to), conf.service(service)) {
             (Some(node), Some(configured)) => self.refuse_migration(conf, configured, node.id).unwrap_or((
                 ResultCode::Failure,
-                sentence!("the service or the node has changed since; check the service with clustat"),
+                sentence!(
+                    "the service or the target node has changed since the migration was requested; check the \
+                     service with clustat"
+                ),
             )),
             _ => (ResultCode::NodeDead, sentence!("the node is no longer in cluster.conf")),
         };

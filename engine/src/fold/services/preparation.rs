@@ -31,7 +31,8 @@ impl ServiceRecord {
             ReportOutcome::StartFailed { failure } => {
                 preparation.step = PreparationStep::Failed;
                 let text = sentence!(
-                    "{service}: {failure}; the service moves without preparation",
+                    "{service}: {failure}; the service will move anyway, without being prepared on the new \
+                         node first",
                     service = step.service,
                     failure = failure.sentence()
                 );
@@ -46,7 +47,8 @@ impl Step<'_> {
     /// A node could not stop everything after the service had moved away.
     pub(crate) fn rest_not_stopped(&mut self, failure: &Failure) {
         let text = sentence!(
-            "{service}: {failure}; the service is not affected, and the node tries again",
+            "{service}: {failure}; the service is not affected, and the node will retry stopping the leftover \
+                 resources",
             service = self.service,
             failure = failure.sentence()
         );

@@ -291,7 +291,7 @@ impl ServiceRecord {
         let text = match &unstopped {
             Some(failure) => {
                 sentence!(
-                    "Service {service} is {state}, was on {node}; it did not stop: {failure}",
+                    "Service {service} is {state}; it failed to stop on {node}, where it last ran: {failure}",
                     service,
                     state = next.name(),
                     node = was,

@@ -21,7 +21,8 @@ impl ServiceRecord {
         match outcome {
             ReportOutcome::Tolerated { failure, count, max } => {
                 let text = sentence!(
-                    "{service}: {failure}; tolerated failure {count} of {max}",
+                    "{service}: {failure}; this is failure {count} of the {max} that are tolerated before \
+                         recovery begins",
                     service,
                     failure = failure.sentence(),
                     count,
@@ -77,8 +78,8 @@ impl ServiceRecord {
                     (
                         FactSeverity::Warning,
                         sentence!(
-                            "Service {service} is partially running on {node}, without {parts} (clusvcadm -c {service} \
-                                starts it again)",
+                            "Service {service} is only partially running on {node}; to start the stopped \
+                                 resources ({parts}), run: clusvcadm -c {service}",
                             service,
                             node,
                             parts

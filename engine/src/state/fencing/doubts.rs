@@ -84,9 +84,9 @@ impl Doubt {
         let method = &method.name;
         let why = match self.cause {
             DoubtCause::OtherBoard => {
-                sentence!("{devices} does not have the address of the BMC of {node}", devices, node)
+                sentence!("the address configured for {devices} does not belong to the BMC of {node}", devices, node)
             }
-            DoubtCause::FencerWentDown => sentence!("{by} went down while it ran this method", by),
+            DoubtCause::FencerWentDown => sentence!("{by} itself went down while it was running this fence method", by),
             DoubtCause::STOPPED_SBD if is_sbd => sentence!("sbd is stopped or has no watchdog"),
             DoubtCause::UntestedWatchdog => {
                 sentence!("the built-in watchdog of a virtual machine often has no effect, and this one is untested")
@@ -94,7 +94,7 @@ impl Doubt {
             DoubtCause::NoReboot => sentence!("{devices} reported success, but {node} kept running", devices, node),
             DoubtCause::ReportsOff => sentence!("{devices} reported {node} as off while it was running", devices, node),
             DoubtCause::OwnBoard => {
-                sentence!("{devices} has the address of the BMC of {by}", devices, by)
+                sentence!("the address configured for {devices} belongs to the BMC of {by}", devices, by)
             }
         };
         if self.cause.is_disproof() {
@@ -110,7 +110,8 @@ impl Doubt {
         let (advice, command) = match self.cause {
             DoubtCause::OwnBoard => (
                 sentence!(
-                    "Correct the address of {devices}. If you correct DNS or the BMC instead, then run on {host}:",
+                    "Correct the address of {devices}. If you fix the DNS entry or the BMC settings instead, \
+                         run this on {host} afterwards:",
                     devices,
                     host = self.by
                 ),
@@ -121,7 +122,8 @@ impl Doubt {
             }
             _ if method.is_watchdog() => (
                 sentence!(
-                    "If {node} fails the test, add another watchdog. To test it, which resets {node}, run on {host}:",
+                    "Test the watchdog, and add a different one if {node} fails the test. The test resets \
+                         {node}; to start it, run on {host}:",
                     node,
                     host
                 ),
@@ -129,7 +131,8 @@ impl Doubt {
             ),
             _ => (
                 sentence!(
-                    "Check the address, plug and cabling of {devices}. To test it, which reboots {node}, run on {host}:",
+                    "Check the address, plug number and cabling of {devices}, then test fencing. The test \
+                         reboots {node}; to start it, run on {host}:",
                     devices,
                     node,
                     host

@@ -93,7 +93,10 @@ pub(crate) fn watchdog_method(conf: &Conf, node: NodeId) -> Option<&str> {
 /// Why longer times must wait for a lost node, and what to do.
 pub(crate) fn relies_on_times(node: &NodeName) -> (Sentence, Sentence) {
     (
-        sentence!("{node} is not fenced yet, and relies on the present watchdogs and timeouts", node),
+        sentence!(
+            "{node} has not been fenced yet, and fencing it depends on the current watchdog and timeout settings",
+            node
+        ),
         sentence!("wait until {node} is fenced, then try again", node),
     )
 }

@@ -69,7 +69,7 @@ impl Phase {
             Self::Failed => "start failed",
             Self::Started => "started",
             Self::Answered => "answered",
-            Self::Disabled => "waited until an operator stopped it",
+            Self::Disabled => "stayed down until an operator stopped the service",
             Self::Ongoing => "still down",
         }
     }

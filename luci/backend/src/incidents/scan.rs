@@ -490,7 +490,10 @@ impl Scan {
                 sentence!("{node} no longer served clients, so its services moved without fencing", node)
             }
             _ => {
-                sentence!("{node} no longer answered for the floating IP, so its services moved without fencing", node)
+                sentence!(
+                    "{node} stopped responding on the floating IP, so its services were moved without fencing",
+                    node
+                )
             }
         };
         self.losses[index].fenced = Some(course.into());

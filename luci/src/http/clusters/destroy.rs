@@ -20,8 +20,8 @@ async fn page(app: &App, who: Principal, cluster: &Cluster, errors: FormErrors) 
     let names = nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
     let mut paragraphs: Vec<Text> = vec![
         sentence!("Stops all services and the cluster software on {names}, and deletes cluster.conf and the cluster key there.", names).into(),
-        "luci deletes the versions, events and availability of the cluster. Data on disks is not touched. This cannot be \
-            undone."
+        "luci deletes the cluster's configuration history, events and availability records; data on the disks \
+             is not touched. This cannot be undone."
             .into(),
     ];
     let status = snapshot(app, cluster).status;

@@ -121,7 +121,7 @@ async fn remove_page(
         shell: shell(app, who, "Remove cluster", "clusters").await?,
         heading: sentence!("Remove {name} from luci", name).into(),
         paragraphs: vec![
-            sentence!("Deletes the versions, events and requests of {name} from luci.", name).into(),
+            sentence!("Deletes luci's records of {name}: its configuration history, events and requests.", name).into(),
             "The cluster keeps running. You can add it again later.".into(),
         ],
         action: at(cluster, "/remove"),

@@ -22,8 +22,10 @@ async fn page(app: &App, who: Principal, cluster: &Cluster, error: Option<Text>)
         button: heading.clone(),
         heading,
         paragraphs: vec![
-            "Each service stops where it runs. Then all nodes shut down.".into(),
-            "luci cannot power them on again. When you do, in any order, the cluster and its services start.".into(),
+            "Each service is stopped on its current node, without failing over. Then all nodes shut down.".into(),
+            "luci cannot power the nodes on again. Power them on yourself, in any order, and the cluster and \
+                 its services start automatically."
+                .into(),
         ],
         action: at(cluster, "/power-off"),
         danger: true,

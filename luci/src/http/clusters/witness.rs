@@ -79,7 +79,10 @@ async fn removal(app: &App, who: Principal, cluster: &Cluster, errors: FormError
     let conf = known_conf(app, cluster).await?;
     let nodes = conf.as_ref().map(|conf| conf.nodes.as_slice()).unwrap_or_default();
     let effect = match nodes.len() {
-        2 => "The cluster returns to two-node mode: if the nodes lose contact, the first to fence the other continues.",
+        2 => {
+            "The cluster returns to two-node mode: if the nodes lose contact, the node that fences the other one \
+             first keeps running."
+        }
         _ => "Without a witness, the cluster stops its services if it splits into equal halves.",
     };
     Ok(ConfirmPage {

@@ -34,7 +34,7 @@ pub(in crate::http) async fn fence_device(
     let entry = Deletion {
         tab: "fence-devices",
         used_by: device_users(&known.conf, &name),
-        consequence: "fence methods without devices are also deleted",
+        consequence: "fence methods that are left without a device are also deleted",
         unprotected: known.conf.nodes.iter().filter(has_no_other).map(|node| node.name.to_string()).collect(),
         name,
     };
@@ -52,7 +52,7 @@ pub(in crate::http) async fn domain(
         return Err(AppError::NoSuch { what: "failover domain", name }.into());
     };
     let used_by = users(&known.conf, &domain.name).iter().map(ToString::to_string).collect();
-    let consequence = "they can then run on any node";
+    let consequence = "the services that use this domain can then run on any node";
     let entry = Deletion { tab: "failover-domains", name, used_by, consequence, unprotected: Vec::new() };
     ask(&app, who, &known, &uri, entry).await
 }

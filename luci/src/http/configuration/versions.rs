@@ -208,7 +208,8 @@ async fn add_outcome(
     match app.restored_draft(&page.shell.who, cluster, old).await {
         Ok(None) => {}
         Ok(Some(_)) => {
-            page.paragraphs.push("This is added to your draft, which keeps its other changes.".into());
+            page.paragraphs
+                .push("This change is added to your draft. The changes already in the draft are kept.".into());
             page.button = "Preview…".into();
             return Ok(());
         }
@@ -229,7 +230,10 @@ async fn add_outcome(
         effects.extend(effects.is_empty().then(|| "No service moves.".into()));
         page.hidden.push(("previewed".into(), "yes".into()));
     } else {
-        effects.push("Running services can stop or move. You see the prediction before this is applied.".into());
+        effects.push(
+            "Running services may stop or move. You will see a preview of the effects before the change is applied."
+                .into(),
+        );
         page.button = "Preview…".into();
     }
     page.paragraphs.append(&mut effects);

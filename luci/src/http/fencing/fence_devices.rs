@@ -159,7 +159,7 @@ pub(in crate::http) async fn create(
         }
         let nodes = fields.all("fences");
         if tests(&fields) && nodes.is_empty() {
-            return Err(AppError::field("fences", "select the nodes that this device fences, to test it"));
+            return Err(AppError::field("fences", "to test this device, select the nodes that it fences"));
         }
         let message = sentence!("fence device {name} added", name);
         let make = |current: &CurrentConf| {

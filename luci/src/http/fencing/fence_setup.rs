@@ -222,7 +222,9 @@ async fn save_without_fencing(app: &App, who: Principal, working: &WorkingConf, 
     let cluster = &working.cluster;
     let next = async {
         if working.conf.has_fence_methods() {
-            return Err(AppError::Conflict("the cluster has fence methods".into()));
+            return Err(AppError::Conflict(
+                "cannot continue without fencing, because the cluster already has fence methods".into(),
+            ));
         }
         let to = at(cluster, "/add-service");
         let Some(edit) = working.conf.shorten_token() else { return Ok(NextPage::Page(to)) };

@@ -37,8 +37,8 @@ pub(in crate::http) async fn check_again(
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let text = match app.repeat_checks(&who, &cluster).await? {
-        true => "The nodes have checked again. This page shows the result",
-        false => "The nodes are checking again. This page will show the result",
+        true => "The nodes have repeated their checks. This page shows the results",
+        false => "The nodes are repeating their checks. The results will appear on this page",
     };
     let page = if fields.text("from") == "checks" { "/checks" } else { "" };
     go(&app, &who, &at(&cluster, page), "ok", text).await

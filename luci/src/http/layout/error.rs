@@ -77,7 +77,8 @@ pub(in crate::http) fn tell(error: &AppError) -> ErrorDescription {
             StatusCode::NOT_FOUND,
             "Not found",
             text,
-            "It may have been removed or renamed. If the list still shows it, update your draft.",
+            "The item may have been removed or renamed. If it is still listed, update your draft to the \
+                 latest configuration version.",
         ),
         AppError::Invalid { .. } => {
             told(StatusCode::UNPROCESSABLE_ENTITY, "Invalid input", text, "Go back, correct the input and try again.")
@@ -110,7 +111,7 @@ pub(in crate::http) fn tell(error: &AppError) -> ErrorDescription {
             StatusCode::GATEWAY_TIMEOUT,
             "Still in progress",
             text,
-            "Do not repeat the change. The Configure page shows when it is active.",
+            "Do not submit the change again. The Configure page will show when it has become active.",
         ),
         AppError::Ricci(RicciError::NotPaired { .. } | RicciError::OtherCertificate { .. }) => {
             told(StatusCode::CONFLICT, "Node not trusted", text, "Pair the node again on its page.")
@@ -162,7 +163,7 @@ impl IntoResponse for PageError {
             Self::WrongToken => told(
                 StatusCode::FORBIDDEN,
                 "Form expired",
-                "The form belongs to another session. Nothing was changed.",
+                "This form was opened in a different login session and has expired. Nothing was changed.",
                 "Reload the page and try again.",
             ),
             Self::Unreadable(_) => {

@@ -114,8 +114,11 @@ impl Fields {
     pub fn base(&self) -> Result<EditBase, AppError> {
         self.check_addresses()?;
         let version = self.text("base").parse().map(ConfVersion);
-        let version =
-            version.map_err(|_| AppError::Conflict("the form has no version number; reload the page".into()))?;
+        let version = version.map_err(|_| {
+            AppError::Conflict(
+                "the form does not specify which configuration version it is based on; reload the page".into(),
+            )
+        })?;
         Ok(EditBase { version, to_draft: matches!(self.text("save"), "draft" | "preview") })
     }
 

@@ -153,7 +153,10 @@ async fn remove_form(
         shell: form_shell(&app, who, &known.cluster, &heading, "services").await?,
         button: heading.clone(),
         heading,
-        paragraphs: vec!["Later commits cannot be restored. The repository keeps the backups that it has.".into()],
+        paragraphs: vec![
+            "Data written from now on cannot be restored from a backup. Existing backups remain in the repository."
+                .into(),
+        ],
         action: format!("{back}/turn-off-backups"),
         danger: true,
         type_name: None,

@@ -80,11 +80,12 @@ pub(super) async fn restart_form(
     let nodes: Vec<&str> = restart.nodes.iter().map(NodeName::as_str).collect();
     let mut paragraphs: Vec<Text> = vec![
         sentence!("The servers restart in this order: {nodes}.", nodes = nodes.join(", ")).into(),
-        "The primary is the last one, and stays on its node. Clients lose their connections when it restarts.".into(),
+        "The primary restarts last and stays on its node. Clients lose their connections when it restarts.".into(),
     ];
     if nodes.len() < 3 {
         paragraphs.push(
-            "While the only replica restarts, the primary runs without a replica, or commits wait for that replica."
+            "While the only replica restarts, the primary either runs without a replica or delays commits \
+                 until the replica is back."
                 .into(),
         );
     }
@@ -135,26 +136,34 @@ fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
         texts.push(sentence!("{node}: {role}", node = copy.node, role = state).into());
     }
     if database.is_some_and(DatabaseStatus::has_no_data) {
-        texts.push("The cluster stops waiting for offline nodes. If the source has other data, the database continues with it. Otherwise it waits until you restore it or start it empty.".into());
+        texts.push(
+            "The cluster stops waiting for offline nodes. If the node set as source in cluster.conf holds other \
+             data, the database starts with that data; otherwise it stays down until you restore it from a backup \
+             or start it empty."
+                .into(),
+        );
         return texts;
     }
     if database.is_some_and(DatabaseStatus::has_lost_roles) {
         texts.push(
-            "The cluster cannot compare the instances: first set source in cluster.conf to the last primary. \
-            The others keep their data until you discard it."
+            "The cluster cannot determine which instance has the newest data, so first set the source \
+                 attribute in cluster.conf to the node that was last the primary. The other nodes keep their data \
+                 until you discard it."
                 .into(),
         );
         return texts;
     }
     if database.is_some_and(|database| database.has_lost_first_start() || database.awaits_first_start()) {
         texts.push(
-            "The database continues with the data of its source, or starts empty. Later commits are lost.".into(),
+            "The database starts with the data on its source node, or empty if there is none. Any \
+                 transactions committed since then are lost."
+                .into(),
         );
         return texts;
     }
     texts.push(
-        "The most advanced available instance becomes the primary. Commits that only a missing node has are lost, \
-            although clients were told that they were saved. How many there are cannot be known."
+        "The available instance with the newest data becomes the primary. An unknown number of transactions \
+             that exist only on an unavailable node will be lost, even though clients saw them as committed."
             .into(),
     );
     texts
@@ -175,16 +184,19 @@ async fn repair_page(
         Repair::Rebuild => (
             sentence!("Rebuild the replica of {name} on {node}", name, node).into(),
             vec![
-                sentence!("{node} gets a new replica from the primary. Its old data folder is renamed and kept.", node)
-                    .into(),
+                sentence!(
+                    "The replica on {node} is rebuilt from the primary. Its old data folder is renamed and kept.",
+                    node
+                )
+                .into(),
             ],
         ),
         Repair::Discard => (
             sentence!("Discard the data of {name} on {node}", name, node).into(),
             vec![
                 sentence!(
-                    "The data folder on {node} is deleted, with anything that the primary does not have. {node} \
-                then gets a new replica.",
+                    "The data folder on {node} is deleted, including any data that is missing on the primary. \
+                         A new replica is then created on {node}.",
                     node
                 )
                 .into(),
@@ -195,9 +207,9 @@ async fn repair_page(
             sentence!("Start {name} empty", name).into(),
             vec![
                 sentence!(
-                    "{name} starts without the data that it had before. Nothing is deleted: a node that returns \
-                keeps its data until you discard it. Earlier backups stay, and new ones need another \
-                repository.",
+                    "{name} starts with an empty database, but nothing is deleted: a node that comes back \
+                         keeps its old data until you discard it. Existing backups are kept, and new backups need \
+                         a different repository.",
                     name
                 )
                 .into(),

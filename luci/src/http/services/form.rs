@@ -245,8 +245,9 @@ pub(crate) async fn delete_form(
     let (mut paragraphs, commands) = match databases::edits::find(&known.conf, &name) {
         Ok(_) => (
             vec![
-                "Removes the database from the cluster, with its addresses.".into(),
-                "The primary restarts as a plain server. The other nodes keep their data, with the server stopped."
+                "Removes the database and its IP addresses from the cluster.".into(),
+                "The primary restarts as a standalone database server. On the other nodes, the server is \
+                     stopped and its data is kept."
                     .into(),
             ],
             vec![management::formats::commands::line(["ccs", "--rmdatabase", name.bare()])],

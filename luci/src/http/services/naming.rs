@@ -24,8 +24,8 @@ fn renaming(known: &WorkingConf, name: &ServiceName, to: &str) -> Result<ShortFo
     let back = service_address(&known.cluster, name.as_str());
     Ok(ShortForm {
         heading: sentence!("Rename {name}", name = name.bare()).into(),
-        help: "The service keeps running. Its history and the services that depend on it follow. Scripts and alerts \
-            that use the old name must be changed.",
+        help: "The service keeps running, and its history and the services that depend on it are updated to the new \
+             name. You must update any scripts and alerts that use the old name.",
         action: format!("{back}/rename"),
         inputs: vec![Input::new("name", "New name", to)],
         commands: vec![commands::line(["ccs", "--renameservice", name.bare(), "NEWNAME"])],

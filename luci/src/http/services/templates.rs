@@ -41,10 +41,18 @@ pub(crate) async fn rehearse_form(
     let name = service.bare();
     let mut paragraphs: Vec<Text> = vec![
         sentence!("{name} moves to these nodes in turn: {nodes}.", name, nodes = list(&nodes)).into(),
-        "Clients are interrupted at each move. The drill stops at the first node where they get no answer.".into(),
+        "Each move interrupts clients. The drill stops at the first node on which the service does not \
+             respond to clients."
+            .into(),
     ];
     if !absent.is_empty() {
-        paragraphs.push(sentence!("Left out, because offline or in standby: {nodes}.", nodes = list(&absent)).into());
+        paragraphs.push(
+            sentence!(
+                "These nodes are skipped because they are offline or in standby: {nodes}.",
+                nodes = list(&absent)
+            )
+            .into(),
+        );
     }
     let relocate = |node: &NodeName| Command::Relocate { service: service.clone(), to: Some(node.clone()) };
     let moves: Vec<Command> = nodes.iter().map(relocate).collect();

@@ -134,7 +134,8 @@ fn refuse_unknown_entries(fields: &Fields) -> Result<(), AppError> {
     }
     let names = Vec::from_iter(unknown.iter().map(|(name, _)| format!("a-{name}"))).join(", ");
     let text = sentence!(
-        "Templates do not accept {names}, because the nodes report these settings. To set them, create the service without a template.",
+        "You cannot set {names} in a template, because these settings are detected on the nodes. To set them \
+             yourself, create the service without a template.",
         names
     );
     Err(AppError::field("form", text))

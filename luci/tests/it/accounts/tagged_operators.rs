@@ -114,7 +114,7 @@ async fn tags_count_as_the_role_of_an_operator_and_cannot_be_combined_with_it() 
     assert_eq!(users[1]["operator_tags"], json!({ "alpha": ["shop"] }), "{users}");
     let both = [("role-alpha", "operator"), ("tags-alpha", "shop")];
     let refused = stage.browser.submit("/users/olga", "/users/olga/roles", &both).await;
-    assert!(refused.text().contains("can operate all services of alpha"), "{}", refused.text());
+    assert!(refused.text().contains("lets it operate all services of alpha"), "{}", refused.text());
     let account = stage.luci.app.account("olga").await.expect("olga");
     let grants = stage.luci.app.repo.tag_grants_of(account.id).await.expect("grants");
     assert_eq!(access::Access::default().with_tags(grants).highest(), Some(Role::Operator));

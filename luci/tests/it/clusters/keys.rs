@@ -17,9 +17,9 @@ async fn other_manager_is_revoked_by_its_pasted_fingerprint() {
     stage.fake.change(|world| world.nodes.values_mut().for_each(|node| node.pinned.extend([lost.clone()])));
     assert!(stage.browser.get(PAGE).await.text().contains(&lost[..12]));
     for (typed, answer) in [
-        (own, "cannot revoke itself"),
-        ("abab", "at least its first 12 digits"),
-        (" “AB:AB:AB:AB:AB:AB” ", "the key of corosync"),
+        (own, "cannot revoke its own access"),
+        ("abab", "at least the first 12 digits"),
+        (" “AB:AB:AB:AB:AB:AB” ", "the corosync authentication key"),
     ] {
         let page = stage.browser.submit(PAGE, PAGE, &[("fingerprint", typed)]).await.text();
         assert!(page.contains(answer), "{typed}: {page}");

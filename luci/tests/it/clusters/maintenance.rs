@@ -132,7 +132,12 @@ async fn retry_and_deletion_wait_in_line_for_a_maintenance() {
     let deletion =
         browser.submit(delete, delete, &[("confirmed", "yes"), ("type-name", "node3")]).await.location.expect("task");
     for task in [&test, &deletion] {
-        browser.wait_for(task, "Waiting in line for: Rolling maintenance of alpha, started by admin via luci").await;
+        browser
+            .wait_for(
+                task,
+                "Waiting for another task to finish: Rolling maintenance of alpha, started by admin via luci",
+            )
+            .await;
     }
     let add_copy = "/api/v1/clusters/alpha/services/db/database/add-copy";
     let (status, refusal) = script.ask("POST", add_copy, json!({"node": "node3"})).await;
@@ -144,7 +149,7 @@ async fn retry_and_deletion_wait_in_line_for_a_maintenance() {
             Some(next) => browser.get(&next).await.body,
             None => refused.body,
         };
-        assert!(shown.contains("task needs node3: Rolling maintenance of alpha"), "{shown}");
+        assert!(shown.contains("node3 is in use by a task (Rolling maintenance of alpha"), "{shown}");
     }
     assert_eq!(done(&fake), ["standby node1", "reboot node1"]);
     browser.submit(&deletion, &format!("{deletion}/give-up"), &[]).await;

@@ -11,7 +11,7 @@ async fn work_begins_shows_its_cost_and_ends() {
     let refused = stage.browser.submit(FORM, FORM, &[("interruption", "2h")]).await.text();
     assert!(refused.contains("from 1 to 1800 s"), "{refused}");
     for (field, effect) in
-        [(("interruption", "2 min"), "interruptions of up to 120 s"), (("end", "on"), "No work on the network")]
+        [(("interruption", "2 min"), "interruptions of up to 120 s"), (("end", "on"), "No network maintenance")]
     {
         let task = stage.done(FORM, FORM, &[field]).await.location.expect("task");
         stage.browser.wait_for(&task, "task-done").await;

@@ -72,7 +72,7 @@ async fn guest_needs_acceptance_and_the_witness_can_be_removed() {
     let (_luci, fake, mut browser, _nodes) = pair().await;
     let good = certificate("alpha");
     on(&fake, "node1", |node| node.witness.probe = Some(WitnessProbe::Guest));
-    assert!(refusal(&mut browser, "third", &good).await.contains("third is a guest of node1"));
+    assert!(refusal(&mut browser, "third", &good).await.contains("third is a virtual machine or container on node1"));
     on(&fake, "node2", |node| node.witness.withholds_vote = true);
     let fields = [("host", " Third "), ("certificate", good.as_str()), ("accept_guest", "on")];
     let task = browser.submit(FORM, FORM, &fields).await.location.expect("task");
@@ -122,5 +122,5 @@ async fn script_sets_up_a_witness_and_a_new_node_gets_the_certificate() {
     let (status, task) = script.ask("DELETE", API, Value::Null).await;
     assert_eq!(status, StatusCode::ACCEPTED, "{task}");
     browser.wait_for(&format!("/tasks/{}", task["id"].as_str().expect("id")), "task-done").await;
-    browser.wait_for(FORM, "it needs an even number of nodes").await;
+    browser.wait_for(FORM, "must have an even number of nodes").await;
 }

@@ -38,7 +38,11 @@ fn store(server: &Server, certificate: Option<WitnessCertificate>) -> StatusCode
 async fn read(State(server): State<Server>) -> Response {
     match witness(&server).certificate {
         Some(certificate) => Json(certificate).into_response(),
-        None => problem(StatusCode::NOT_FOUND, ProblemCode::NotFound, "this node has no certificate of a witness"),
+        None => problem(
+            StatusCode::NOT_FOUND,
+            ProblemCode::NotFound,
+            "this node has no certificate for a witness (quorum device)",
+        ),
     }
 }
 

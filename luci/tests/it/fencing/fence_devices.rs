@@ -99,7 +99,7 @@ async fn a_new_device_can_fence_nodes_at_once_and_is_tested() {
     let device = [("agent", "fence_test"), ("name", "pdu"), ("a-ip", "10.0.0.9"), ("save", "test")];
     let refused = browser.submit(&form, page, &device).await;
     assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY, "{}", refused.text());
-    assert!(refused.text().contains("select the nodes that this device fences"), "{}", refused.text());
+    assert!(refused.text().contains("select the nodes that it fences"), "{}", refused.text());
     assert!(!conf(&fake).contains("pdu"), "a refused form changes nothing");
     let protected = [&device[..], &[("fences", "node2"), ("plug-node2", "7")]].concat();
     let added = browser.submit(&form, page, &protected).await;
@@ -351,7 +351,7 @@ async fn a_wrong_plug_in_the_configuration_stops_the_ladder_before_anything_is_s
     let fields = [("power", "1"), ("type-name", "node1")];
     let task = browser.submit(LADDER, LADDER, &fields).await.location.expect("task");
     let failed = browser.wait_for(&task, "task-failed").await;
-    assert!(failed.text().contains("the device reported no status"), "{}", failed.text());
+    assert!(failed.text().contains("the fence device did not report a power status"), "{}", failed.text());
     assert!(fake.change(|world| world.fenced.is_empty() && world.standby.is_empty()));
     let devices = "href=\"/clusters/alpha/fence-devices\" data-test=\"task-fence-devices\"";
     assert!(

@@ -19,7 +19,7 @@ async fn one_form_fences_all_nodes_and_one_task_power_cycles_them_in_turn() {
     let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
     stage.fake.change(|world| world.nodes.values_mut().for_each(|node| node.secrets = Some([].into())));
     let form = stage.browser.get(FORM).await;
-    assert!(form.body.contains("value=\"192.0.2.2\"") && form.text().matches("Read from its BMC").count() == 2);
+    assert!(form.body.contains("value=\"192.0.2.2\"") && form.text().matches("Detected from the BMC").count() == 2);
     assert!(form.text().contains("No usable watchdog was found on node3."), "{}", form.text());
     assert!(!form.body.contains("name=\"watchdog\" checked"), "it is proposed only if every node has one");
     for (fields, words) in [

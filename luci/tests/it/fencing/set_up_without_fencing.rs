@@ -71,7 +71,10 @@ async fn template_refuses_shared_data_and_a_silent_gateway() {
         (&[WITHOUT, ("a-fs-size", "1G")], "web needs fencing"),
         (&[WITHOUT, ("a-ip-gateway", "router")], "router is not an IP address"),
         (&[WITHOUT, ("a-ip-gateway", "10.0.0.254")], "10.0.0.254 does not answer pings from node2"),
-        (&[("a-ip-gateway", "10.0.0.254")], "only a service without fencing gets a gateway"),
+        (
+            &[("a-ip-gateway", "10.0.0.254")],
+            "a gateway can be specified only for a service that fails over without fencing",
+        ),
     ] {
         let refused = review(&mut stage, more).await;
         assert!(refused.text().contains(words) && refused.hidden("accept").is_none(), "{words}: {}", refused.text());
@@ -103,7 +106,7 @@ async fn guests_are_offered_a_longer_token_with_its_cost() {
     assert!(!stage.browser.get(&format!("{FORM}?nodes=boards")).await.body.contains("guest-token"));
     let page = stage.browser.get(&of_guests).await.body;
     assert!(page.contains("name=\"guest-token\" checked"), "{page}");
-    assert!(page.contains("noticed after about 16 s instead of 3 s."), "{page}");
+    assert!(page.contains("detects this after about 16 s instead of 3 s."), "{page}");
     let login = [("agent", "fence_ipmilan"), ("a-username", "fencer"), ("a-password", "sesame")];
     let boards = [("address-node1", "192.0.2.1"), ("address-node2", "192.0.2.2"), ("guest-token", "on")];
     stage.done(FORM, FORM, &[login, boards].concat()).await;

@@ -213,7 +213,7 @@ async fn aborted_drill_moves_nothing_and_the_next_one_can_start() {
     let abort = format!("{report}/abort");
     assert_eq!(browser.submit(&report, &abort, &[]).await.status, StatusCode::SEE_OTHER);
     fake.change(|world| world.recover("node1", "node2"));
-    assert!(browser.get(&report).await.text().contains("The placement was not restored"));
+    assert!(browser.get(&report).await.text().contains("The services were not moved back"));
     assert_eq!(script.ask("POST", &format!("/api/v1{abort}"), Value::Null).await.0, StatusCode::CONFLICT);
 
     browser.wait_for(&format!("{START}?service=web"), "web restarts on node2").await;
@@ -254,7 +254,7 @@ async fn fence_request_that_luci_could_not_send_expires_while_luci_is_stopped() 
     until(&fake, |world| world.hold.as_ref().is_some_and(|hold| hold.reached)).await;
     luci.execute("UPDATE requests SET at = at - 3600000").await.expect("requests");
     let luci = luci.restart().await;
-    luci.browser_with(&browser).wait_for(&report, "it is not sent again").await;
+    luci.browser_with(&browser).wait_for(&report, "the request will not be sent again").await;
 }
 
 #[tokio::test]

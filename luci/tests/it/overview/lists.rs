@@ -166,7 +166,7 @@ async fn new_priorities_offer_the_move_while_it_is_possible() {
     let draft = "/clusters/alpha/draft";
     assert!(stage.browser.get(draft).await.body.contains("move-follows"));
     let next = stage.done(draft, &format!("{draft}/apply"), &[]).await.location.expect("the next page");
-    let offer = "web1 runs on node1, but site1 prefers node2.";
+    let offer = "web1 runs on node1, but its failover domain site1 prefers node2.";
     assert!(stage.browser.wait_for(&next, offer).await.body.contains("move-to-node2"));
     let seen = stage.luci.login("vera", Role::Viewer).await.get(DOMAIN).await.body;
     assert!(seen.contains(offer) && !seen.contains("/request\"") && !seen.contains("/delete\""), "{seen}");

@@ -33,7 +33,8 @@ async fn alarm_of_a_folder_offers_the_diagnosis() {
 async fn expect_diagnosis(kind: AlarmKind) {
     let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
     let (version, node) = ("2", "node2");
-    let cause = sentence!("Configuration version {version} waits for {node}, which has not saved it", version, node);
+    let cause =
+        sentence!("Configuration version {version} is not active yet, because {node} has not saved it", version, node);
     let alarm = Alarm::new(kind, cause, sentence!("Find the cause with: clustat --diagnose"), now());
     stage.fake.change(|world| world.alarms.insert(node.into(), vec![alarm]));
     stage.browser.wait_for("/clusters/alpha", "/diagnosis\" data-test=\"remedy\"").await;

@@ -591,7 +591,7 @@ async fn only_a_pulled_plug_is_not_covered() {
 async fn node_has_the_address_of_another_nodes_service() {
     let situation = Situation::protected().await;
     let cause = sentence!(
-        "{node} has the address {address}, but its service {name} runs on {owner}",
+        "{node} has the address {address}, but that address belongs to the service {name}, which runs on {owner}",
         node = "node2",
         address = "10.0.0.80",
         name = "web",

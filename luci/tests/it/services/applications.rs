@@ -94,7 +94,7 @@ async fn project_joins_an_application_and_both_are_handed_back() {
     stage.carry_out(form, &[&entries[..], &NODES, &[("a-needed", "web")]].concat()).await;
     assert!(stage.conf("node3").contains("needed=\"web\""), "{}", stage.conf("node3"));
     let outside = stage.browser.submit(form, form, &[("a-name", "shop"), ("a-directory", "/srv/wiki")]).await.text();
-    assert!(outside.contains("/srv/shop follows the service"), "{outside}");
+    assert!(outside.contains("/srv/shop moves with the service"), "{outside}");
     stage.carry_out(form, &[("a-name", "shop"), ("a-directory", "/srv/shop/wiki")]).await;
     stage.browser.wait_for(&format!("{SHOP}/update-application"), "value=\"wiki\"").await;
 

@@ -165,7 +165,7 @@ async fn typed_password_is_never_sent_back_and_markup_stays_text() {
     let row = "row=r1&r1-kind=ASEHAagent&r1-a-name=<blink>&r1-a-db_passwd=sesame&r1-keep-db_passwd=1";
     let page = send(&mut stage, PAGE, &[row, "step=add:ip"]).await;
     assert!(!page.body.contains("sesame") && !page.body.contains("<blink>"));
-    assert!(page.text().contains("Enter passwords again"), "{}", page.text());
+    assert!(page.text().contains("Enter the passwords again"), "{}", page.text());
 }
 
 #[tokio::test]

@@ -59,9 +59,11 @@ async fn rules_are_added_listed_and_deleted() {
         assert_eq!(answer.status, StatusCode::SEE_OTHER, "{form}: {}", answer.text());
     }
     let page = anna.get(PAGE).await;
-    for words in
-        ["db, web run on different nodes if possible", "prefers gpus ≥ 3, which no node has", "db, web on node1"]
-    {
+    for words in [
+        "db, web run on different nodes if possible",
+        "prefers nodes with gpus ≥ 3, but no node matches",
+        "db, web on node1",
+    ] {
         assert!(page.text().contains(words), "{words}: {}", page.text());
     }
     assert!(page.body.contains("value=\"8G\"") && page.body.contains("value=\"gpus=2, site=east\""), "{}", page.body);

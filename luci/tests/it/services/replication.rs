@@ -155,7 +155,7 @@ async fn copies_and_settings_are_changed_and_other_forms_keep_the_database() {
     stage.browser.wait_for(DB, "data-test=\"copy-node3\"").await;
 
     let remove = format!("{DB}/remove-copy");
-    assert!(stage.browser.get(&format!("{remove}?node=node1")).await.text().contains("node1 has the primary"));
+    assert!(stage.browser.get(&format!("{remove}?node=node1")).await.text().contains("primary runs on node1"));
     stage.done(&format!("{remove}?node=node2"), &remove, &[("node", "node2")]).await;
     assert!(!stage.conf("node1").contains("failoverdomainnode name=\"node2\""));
     let delete = format!("{DB}/delete");
@@ -173,7 +173,7 @@ async fn access_rules_keep_their_order_and_an_invalid_one_is_named() {
     let wrong = stage.browser.submit(&form, &form, &rules("local all all peer\r\nhost all ann 10.0.0.7 md5")).await;
     assert!(wrong.status == 422 && wrong.body.contains("id=\"wrong-a-access\""), "{}", wrong.text());
     assert!(
-        wrong.text().contains("line 2 is not valid: add the length of the prefix: 10.0.0.7/32"),
+        wrong.text().contains("line 2 is not valid: add the prefix length to the address, such as 10.0.0.7/32"),
         "{}",
         wrong.text()
     );
@@ -204,7 +204,10 @@ async fn rolling_restart_is_advised_after_an_upgrade_and_needs_current_standbys(
 
     stage.report(|it| it.copies[1].figures.replaced_program = Some("/usr/bin/postgres".into()));
     stage.browser.wait_for(DB, "data-test=\"outdated-program\"").await;
-    stage.browser.wait_for("/clusters/alpha", "db still runs the previous program on node2").await;
+    stage
+        .browser
+        .wait_for("/clusters/alpha", "db is still running the previous version of its server program on node2")
+        .await;
     let form = format!("{DB}/rolling-restart");
     assert!(stage.browser.get(&form).await.text().contains("in this order: node2, node1."));
     let task = stage.done(&form, &form, &[]).await.location.expect("task");
@@ -221,7 +224,7 @@ async fn loss_and_discard_need_a_typed_name_and_problems_offer_them_in_every_lan
     stage.add_database(&[]).await;
     stage.report(|it| (it.protection, it.copies[1].role) = (Protection::Alone, CopyRole::NeedsDiscard));
     let overview = stage.browser.wait_for("/clusters/alpha", "discard-data?node=node2").await.text();
-    assert!(overview.contains("New commits of db are only on node1"), "{overview}");
+    assert!(overview.contains("New transactions in db are stored only on node1"), "{overview}");
     let metrics = stage.browser.get("/metrics").await.body;
     for line in [
         "ha_database_protection{cluster=\"alpha\",service=\"service:db\",state=\"alone\"} 1",
@@ -283,7 +286,10 @@ async fn loss_and_discard_need_a_typed_name_and_problems_offer_them_in_every_lan
     let overview = stage.browser.wait_for("/clusters/alpha", "has run on node1, restore a backup").await.text();
     assert!(!overview.contains("Bring node1 back"), "{overview}");
     let question = stage.browser.get(&format!("{DB}/accept-loss")).await.text();
-    assert!(question.contains("or starts empty. Later commits are lost."), "{question}");
+    assert!(
+        question.contains("or empty if there is none. Any transactions committed since then are lost."),
+        "{question}"
+    );
 }
 
 #[tokio::test]

@@ -17,7 +17,7 @@ async fn files_are_declared_after_a_choice_and_their_versions_are_listed() {
     scene::write_conf(&mut stage.browser).await;
     stage.browser.wait_for("/clusters/alpha", "data-test=\"service-service:db\"").await;
     for (paths, words) in
-        [("proposed", "Choose the node whose files you want to use"), ("/etc/ssh", "belong to the node")]
+        [("proposed", "Choose the node whose files you want to use"), ("/etc/ssh", "specific to each node")]
     {
         let refused = stage.browser.submit(form, form, &[("a-paths", paths)]).await;
         assert!(refused.status == 422 && refused.text().contains(words), "{}", refused.text());

@@ -90,7 +90,7 @@ async fn redis_is_corrected_after_the_review_and_ends_with_an_answer() {
     let again = [("template", "redis"), ("name", "cache"), ("a-ip-address", "10.0.0.7")];
     let refused = stage.review(&again).await.text();
     assert!(refused.contains("another resource also has unit=&quot;redis.service&quot;"), "{refused}");
-    assert!(refused.contains("The services shop and cache cannot both use it"), "{refused}");
+    assert!(refused.contains("The services shop and cache cannot both use this value"), "{refused}");
     assert!(!stage.conf("node1").contains("cache"));
 }
 
@@ -112,7 +112,7 @@ async fn data_of_a_stopped_server_is_not_copied_unasked_while_another_runs() {
 
     stage.change_server("node1", |facts| with_data(facts, false, 8192));
     let review = stage.review(&fields).await;
-    assert!(review.text().contains("The server runs on node2, but node1 has more data"), "{}", review.text());
+    assert!(review.text().contains("The server is running on node2, but node1 holds more data"), "{}", review.text());
     assert!(review.hidden("accept").is_none() && review.body.contains("name=\"source\""), "{}", review.body);
     let review = stage.review(&[&fields[..], &[("source", "node2")]].concat()).await;
     assert!(review.hidden("accept").is_some() && review.text().contains("Copy /var/lib/ldap from node2"));
@@ -156,12 +156,12 @@ async fn faults_of_a_node_are_named_and_nothing_is_changed() {
         (|facts| settings(facts).port = 6380, "different ports: 6379 (node1), 6380 (node2)"),
         (
             |facts| settings(facts).data.get_or_insert_default().user_id = Some(7),
-            "different IDs: 104 (node1), 7 (node2)",
+            "different user IDs on the nodes: 104 (node1), 7 (node2)",
         ),
-        (|facts| settings(facts).login = Login::OwnPassword, "has a password only on node2"),
+        (|facts| settings(facts).login = Login::OwnPassword, "with a password on node2, but not"),
         (
             |facts| settings(facts).login = Login::Passwordless { file: "/etc/a".into(), setting: "nopass".into() },
-            "The server on node2 admits clients without a password: nopass",
+            "The server on node2 lets clients connect without a password: nopass",
         ),
         (
             |facts| facts.listeners.push(Listener { address: [0, 0, 0, 0].into(), program: "haproxy".into() }),
@@ -264,7 +264,7 @@ async fn fields_of_earlier_releases_are_refused_by_name_unless_they_are_empty() 
     let with = |value| [&REDIS[..], &[("a-program-pgdata", value), ("a-fs-fstype", value)]].concat();
     let refused = stage.review(&with("x")).await;
     assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY);
-    assert!(refused.text().contains("do not accept a-program-pgdata, a-fs-fstype"), "{}", refused.text());
+    assert!(refused.text().contains("cannot set a-program-pgdata, a-fs-fstype"), "{}", refused.text());
     assert!(stage.review(&with(" ")).await.hidden("accept").is_some());
 }
 

@@ -167,7 +167,7 @@ async fn the_agents_own_words_are_heard_before_anything_is_written() {
     });
     let answer = stage.browser.submit(FORM, ADD, &fields).await;
     let word = between(&answer.body, "data-test=\"agent-word\"", "</section>");
-    assert!(word.contains("These nodes did not respond.") && word.contains("node2"), "{word}");
+    assert!(word.contains("These nodes did not respond,") && word.contains("node2"), "{word}");
     assert!(!word.contains("no problems"), "{word}");
 }
 
@@ -416,7 +416,7 @@ async fn a_shared_resource_in_use_is_changed_and_deleted_in_a_draft_with_its_use
     assert!(between(&form.body, "data-test=\"used-by\"", "</p>").contains("Used by web."), "{}", form.text());
     let refused = stage.browser.submit(page, &format!("{page}/delete"), &[]).await;
     assert_eq!(refused.status, StatusCode::CONFLICT, "{}", refused.text());
-    assert!(refused.text().contains("is used by web;"), "{}", refused.text());
+    assert!(refused.text().contains("is still used by web;"), "{}", refused.text());
     assert!(!stage.browser.get(page).await.body.contains("review-draft"), "nothing was begun by that");
     let before = stage.conf("node1");
     stage.done(page, page, &[("a-address", "10.0.0.7"), ("action-0-name", "stop"), ("action-0-timeout", "9")]).await;

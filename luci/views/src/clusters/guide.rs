@@ -145,7 +145,10 @@ impl GuideInput<'_> {
         let two_node = self.conf.is_some_and(|conf| conf.cman.two_node);
         let text = match (two_node, all) {
             (true, _) if self.is_without_fencing() => {
-                sentence!("If two nodes lose contact, a service stays on the node that still answers for its address.")
+                sentence!(
+                    "If the two nodes lose contact, each service stays on the node that still responds on the \
+                     service's IP address."
+                )
             }
             (true, _) => sentence!(
                 "If two nodes lose contact, the first to fence the other continues alone. To choose the \
@@ -156,7 +159,8 @@ impl GuideInput<'_> {
             (false, votes) => {
                 let needed = votes / 2 + 1;
                 sentence!(
-                    "Quorum needs {needed} of {votes} votes. The cluster can lose {spare}.",
+                    "Quorum needs {needed} of {votes} votes. The cluster can lose {spare} of them and keep \
+                         running.",
                     needed,
                     votes,
                     spare = votes - needed
@@ -180,8 +184,8 @@ impl GuideInput<'_> {
                 )
             }
             0 => sentence!(
-                "A failed node must be off before its services start elsewhere. One form sets up the BMCs and \
-                watchdogs of all nodes."
+                "A failed node must be powered off before its services can start on another node. You can set \
+                     up the BMCs and watchdogs of all nodes in a single form."
             ),
             1 => sentence!("1 fence device is configured."),
             count => sentence!("{count} fence devices are configured.", count),
@@ -230,7 +234,8 @@ impl GuideInput<'_> {
             GuideChoice {
                 id: "both",
                 title: "Both (recommended)",
-                text: "The device recovers services within seconds. If it does not respond, the watchdog takes over.",
+                text: "With the fence device, services are recovered within seconds. If the device does not \
+                     respond, the watchdog resets the node instead.",
                 in_use: has_device && has_watchdog,
                 ways: if has_device {
                     watchdog.into_iter().collect()
@@ -241,16 +246,17 @@ impl GuideInput<'_> {
             GuideChoice {
                 id: "sbd",
                 title: "Shared disk (SBD)",
-                text: "A node resets when it finds a message on a small shared disk, or loses that disk. This covers \
-                    the same failures as the watchdog and replaces it. Two nodes need no witness.",
+                text: "A node resets itself when it reads a fence request from a small shared disk, or loses access \
+                     to that disk. SBD replaces watchdog fencing and covers the same failures, and a two-node \
+                     cluster needs no witness with it.",
                 in_use: has_sbd,
                 ways: is_watchdog_free.then(|| self.way("Set up SBD", "/storage?sbd=true")).into_iter().collect(),
             },
             GuideChoice {
                 id: "none",
                 title: "No fencing",
-                text: "Only for services without shared data, such as a proxy. Two machines are enough. While they are \
-                    cut off from each other, the server can run on both.",
+                text: "Only for services without shared data, such as a proxy; two machines are enough. If they \
+                     lose contact with each other, the service may run on both at once.",
                 in_use: self.is_without_fencing(),
                 ways: Vec::from_iter(no_fencing),
             },

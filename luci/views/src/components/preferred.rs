@@ -35,11 +35,17 @@ impl Move {
         Text::from(match self.services.as_slice() {
             [(service, owner)] => {
                 let service = service.bare();
-                sentence!("{service} runs on {owner}, but {domain} prefers {node}.", service, owner, domain, node)
+                sentence!(
+                    "{service} runs on {owner}, but its failover domain {domain} prefers {node}.",
+                    service,
+                    owner,
+                    domain,
+                    node
+                )
             }
             all => {
                 sentence!(
-                    "{count} services run elsewhere, but {domain} prefers {node}.",
+                    "{count} services run on other nodes, although their failover domain {domain} prefers {node}.",
                     count = all.len(),
                     domain,
                     node

@@ -79,7 +79,7 @@ pub struct RungLine {
 }
 
 impl RungLine {
-    /// `outdated`: the fence method has changed since the test.
+    /// `outdated`: the fence method was changed after the test.
     pub fn new(result: &RungResult, outdated: bool) -> Self {
         let rung = match result.rung {
             Rung::Validate => "parameters",

@@ -28,7 +28,7 @@ fn words(check: Check) -> (&'static str, &'static str) {
         Check::Secrets => ("Passwords", "Every node has the passwords that the configuration requires."),
         Check::Versions => ("Versions", "Programs and agents are the same on all nodes."),
         Check::Clock => ("Clocks", "The clocks of the nodes agree."),
-        Check::Disk => ("Disk space", "Configurations, states and logs can be written."),
+        Check::Disk => ("Disk space", "The nodes can write their configuration, state and log files to disk."),
         Check::Certificate => ("Certificates", "No certificate expires soon."),
         Check::Links => ("Links", "All links between the nodes work."),
     }

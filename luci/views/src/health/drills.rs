@@ -57,7 +57,7 @@ fn clients(clients: &DrillClients) -> Text {
     match clients {
         DrillClients::NoCheck => sentence!("no client check"),
         DrillClients::NotMeasured => sentence!("not measured"),
-        DrillClients::Served => sentence!("served again; no interruption was recorded"),
+        DrillClients::Served => sentence!("clients are being served; no interruption was recorded"),
         DrillClients::Interrupted { least_ms, most_ms } if most_ms - least_ms <= PRECISE_MS => {
             sentence!("no answer for {time}", time = seconds(*most_ms))
         }
@@ -104,8 +104,8 @@ pub fn announcement(plan: &DrillReport) -> Vec<Text> {
             node
         ),
         DrillTarget::Service(service) => sentence!(
-            "One resource of {service} is stopped without notice to the cluster. Clients are interrupted until the \
-             cluster has detected the failure and recovered the service.",
+            "The drill stops one resource of {service} without notifying the cluster. Clients are interrupted \
+                 until the cluster has detected the failure and recovered the service.",
             service = service.bare()
         ),
     };
@@ -115,7 +115,12 @@ pub fn announcement(plan: &DrillReport) -> Vec<Text> {
         let effect = effect(&line.predicted, line);
         paragraphs.push(Text::from(match line.clients {
             DrillClients::NoCheck => {
-                sentence!("Prediction: {service} {effect}. It has no client check to measure with.", service, effect)
+                sentence!(
+                    "Prediction: {service} {effect}. The downtime cannot be measured, because the service has no \
+                     client check.",
+                    service,
+                    effect
+                )
             }
             _ => sentence!("Prediction: {service} {effect}.", service, effect),
         }));
@@ -197,10 +202,18 @@ impl DrillPanel {
                 not move them back."
                     .into()
             }
-            (DrillResult::AsPredicted, _) => "The cluster did what was predicted. The placement is restored.".into(),
-            (DrillResult::Different, _) => "The result differs from the prediction. The placement is restored.".into(),
-            (DrillResult::Aborted, None) => "The drill was aborted before the failure. Nothing was changed.".into(),
-            (DrillResult::Aborted, Some(_)) => "The drill was aborted. The placement was not restored.".into(),
+            (DrillResult::AsPredicted, _) => {
+                "The cluster did what was predicted. The services are back on their original nodes.".into()
+            }
+            (DrillResult::Different, _) => {
+                "The result differs from the prediction. The services are back on their original nodes.".into()
+            }
+            (DrillResult::Aborted, None) => {
+                "The drill was aborted before the failure was triggered. Nothing was changed.".into()
+            }
+            (DrillResult::Aborted, Some(_)) => {
+                "The drill was aborted. The services were not moved back to their original nodes.".into()
+            }
             (DrillResult::Failed, _) => {
                 sentence!("The drill failed: {error}.", error = drill.report.error.clone().unwrap_or_default()).into()
             }

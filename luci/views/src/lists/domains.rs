@@ -175,10 +175,13 @@ fn rules(domain: &Domain) -> Vec<&'static str> {
     let all = [
         (domain.ordered, "Services prefer these nodes in this order."),
         (!domain.ordered, "Services prefer these nodes equally."),
-        (domain.restricted, "They never run on another node."),
-        (!domain.restricted, "If none is available, they run on another node."),
-        (domain.ordered && domain.nofailback, "Within the domain, they stay when a preferred node returns."),
-        (domain.ordered && !domain.nofailback, "They move back when a preferred node returns."),
+        (domain.restricted, "Services never run on a node outside this domain."),
+        (!domain.restricted, "If none of these nodes is available, services run on a node outside the domain."),
+        (
+            domain.ordered && domain.nofailback,
+            "A service that runs within the domain does not move back when a preferred node returns.",
+        ),
+        (domain.ordered && !domain.nofailback, "Services move back when a preferred node returns."),
     ];
     all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
 }

@@ -70,7 +70,7 @@ impl LastChange {
         let Some(first) = changes.first().map(|change| &change.sentence) else { return };
         self.message = match changes.len() {
             1 => sentence!("{first} (outside luci)", first),
-            count => sentence!("{first}, and {more} more (outside luci)", first, more = count - 1),
+            count => sentence!("{first}, and {more} more (changed outside luci)", first, more = count - 1),
         }
         .into();
     }

@@ -173,10 +173,10 @@ pub fn domain_notes(conf: &Conf, domain: &Domain, used: bool) -> Vec<Text> {
         Text::from(sentence!("{name} is no longer in this cluster. Remove it from the domain.", name))
     }));
     if domain.restricted && present == 1 {
-        notes.push("Restricted to one node: if it fails, the services stay down.".into());
+        notes.push("This domain is restricted to one node: if that node fails, its services stay down.".into());
     }
     if domain.restricted && present == 0 {
-        notes.push("Restricted domain without nodes: the services cannot run.".into());
+        notes.push("This domain is restricted but contains no nodes, so its services cannot run.".into());
     }
     let first = domain.nodes.first().map(|(_, priority)| priority);
     if domain.ordered && present > 1 && domain.nodes.iter().all(|(_, priority)| Some(priority) == first) {
@@ -190,7 +190,8 @@ pub fn domain_notes(conf: &Conf, domain: &Domain, used: bool) -> Vec<Text> {
     if exclusive > places {
         notes.push(
             sentence!(
-                "Not enough nodes: {exclusive} exclusive services, but only {places} available.",
+                "Not enough nodes: {exclusive} exclusive services each need their own node, but the domain \
+                     can use only {places}.",
                 exclusive,
                 places
             )

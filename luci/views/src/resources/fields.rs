@@ -155,13 +155,19 @@ pub fn isolation_fields(kind: &str, attributes: &Attributes) -> Vec<Field> {
             Widget::Number,
         ),
         make("__failure_expire_time", "Forget failures after", "", Widget::Text),
-        make("__enforce_timeouts", "Enforce timeouts", "If off, agents can run without a time limit.", Widget::Switch),
+        make(
+            "__enforce_timeouts",
+            "Enforce timeouts",
+            "If this is turned off, resource agents can run without a time limit.",
+            Widget::Switch,
+        ),
     ];
     if overlap::can_kind_overlap(kind) {
         fields.push(make(
             "__overlap",
             "When the service moves",
-            "Start on other nodes first only if the resource can run on several nodes at once, for example a web server with local files.",
+            "Choose to start the resource on the new node first only if it can safely run on several nodes at \
+                 once, such as a web server with local files.",
             Widget::Choice(&[
                 ("", "stop, then start on the new node"),
                 ("move", "start on the new node first, then stop"),

@@ -53,12 +53,14 @@ impl CheckedPanel {
             ValidationStatus::Silent => (
                 Kind::Unknown,
                 "not responding",
-                "These nodes did not respond. The settings may be invalid there.".into(),
+                "These nodes did not respond, so the settings could not be validated on them.".into(),
             ),
             ValidationStatus::Doubtful => {
                 (Kind::Warn, "warning", "The agent accepts these settings but reports a problem.".into())
             }
-            ValidationStatus::NotInstalled => (Kind::Bad, "not installed", "The agent is not installed there.".into()),
+            ValidationStatus::NotInstalled => {
+                (Kind::Bad, "not installed", "The agent is not installed on these nodes.".into())
+            }
             ValidationStatus::Refused => (
                 Kind::Bad,
                 "refused",

@@ -61,9 +61,12 @@ fn faults(status: &BackupStatus) -> Vec<Text> {
         status.archive_failure.as_ref().map(|it| sentence!("The WAL is not being archived: {why}", why = it.why)),
         status.failure.as_ref().map(|it| sentence!("The last backup failed: {why}", why = it.why)),
         (status.is_overdue && status.failure.is_none()).then(|| sentence!("The backup is overdue.")),
-        status
-            .has_hole
-            .then(|| sentence!("The WAL archive has a gap. Later times can be restored after the next backup.")),
+        status.has_hole.then(|| {
+            sentence!(
+                "The WAL archive has a gap. You cannot restore to a point in time after the gap until the next \
+                 backup has been made."
+            )
+        }),
     ];
     all.into_iter().flatten().map(Text::from).collect()
 }
@@ -169,7 +172,8 @@ impl RepositoryFields {
         let place = field("repository", "Repository", (help, "/mnt/backup"), entries.repository.clone());
         let lost_secret = entries.secret_key().is_some();
         let has_secret = !present.key_id.is_empty();
-        let secret = field("secret", "Secret key", ("It is stored only on the nodes.", ""), String::new());
+        let secret =
+            field("secret", "Secret key", ("The secret key is stored only on the cluster nodes.", ""), String::new());
         let endpoint = ("The HTTPS server of the bucket.", "s3.eu-central-1.amazonaws.com");
         let authority = ("Only for a private CA. The file must exist on every node.", "");
         let bucket = vec![
@@ -209,7 +213,7 @@ fn options(field: Field, choices: &[(&str, &'static str)]) -> Field {
 
 /// A form that is shown again has lost its passphrase, and must not create an unencrypted repository then.
 fn encryption_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<Field> {
-    let help = "Keep a copy outside of the cluster: no restore works without it.";
+    let help = "Keep a copy of the passphrase outside the cluster: you cannot restore a backup without it.";
     let is_stored = !present.encrypt.is_empty() && entries.passphrase.is_empty();
     let passphrase = field("passphrase", "Passphrase", (help, ""), "*".repeat(usize::from(is_stored)));
     let chosen = if entries.passphrase.is_empty() { &entries.encrypt } else { "yes" };
@@ -226,9 +230,10 @@ fn encryption_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<Fi
 }
 
 pub fn schedule_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<Field> {
-    let schedule = "daily 02:00, weekly sunday 02:00, hourly or every 6h, in the time zone of the nodes.";
-    let keep = "How far back a restore must be possible, in days or weeks.";
-    let test = "A replica reads the whole repository, which can cost money.";
+    let schedule = "When backups run, in the time zone of the nodes. Examples: daily 02:00, weekly sunday 02:00, hourly, \
+         every 6h.";
+    let keep = "How far back in time you want to be able to restore, in days or weeks.";
+    let test = "For each test, a replica reads the whole backup repository, which may incur data transfer charges.";
     let choices = [("", "not decided"), ("weekly", "every week"), ("off", "never; I accept the risk")];
     let is_decided = present.repository.is_empty() || !present.test.is_empty();
     vec![
@@ -243,7 +248,8 @@ pub fn restore_fields<'a>(
     nodes: impl Iterator<Item = &'a Node>,
     is_test: bool,
 ) -> Vec<Field> {
-    let help = "A time with its zone, an age such as 10m, or latest. Later commits are left out.";
+    let help = "Enter a time with its time zone, an age such as 10m (ten minutes ago), or latest. Transactions committed \
+         after that point are not restored.";
     let time = field("time", "Point in time", (help, if is_test { "latest" } else { "" }), entries.time.clone());
     let help = if is_test {
         "Default: a replica."
@@ -251,7 +257,8 @@ pub fn restore_fields<'a>(
         "The node that runs the restored primary. Default: the current primary."
     };
     let nodes = nodes.map(|node| (node.name.to_string(), node.name.as_str().into()));
-    let stay = "Such as 2h, to dump a table from it. Empty: verify the backups and delete the folder.";
+    let stay = "How long the restored copy stays available, such as 2h, so that you can dump a table from it. Leave \
+         empty to only verify the backups and then delete the copy.";
     let mut fields = vec![
         Field { required: !is_test, ..time },
         Field {

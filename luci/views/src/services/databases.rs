@@ -189,7 +189,7 @@ impl ReviewPart {
             other_data: review.other_data.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", "),
             replace: replace.to_owned(),
             digest: digest(review),
-            all_clear: "Every node can hold an instance.",
+            all_clear: "Every node is able to run an instance of the database.",
         }
     }
 }
@@ -210,8 +210,8 @@ fn mode_field(offer: &Offer, value: String) -> Field {
         ReplicationMode::Strict => "Always two copies",
         ReplicationMode::Async => "Asynchronous",
     };
-    let help = "Synchronous: a commit waits for a replica, if there is one. Always two copies: it always waits. \
-        Asynchronous: a failover can lose the last commits.";
+    let help = "With Synchronous, each commit waits for a replica if one is available; with Always two copies, it waits \
+         even if none is. With Asynchronous, commits do not wait, so a failover can lose the most recent ones.";
     let only_async = "This server never waits for a replica. A failover can lose the last writes.";
     let help = if offer.kind.is_like_redis() { only_async } else { help };
     Field {
@@ -221,8 +221,8 @@ fn mode_field(offer: &Offer, value: String) -> Field {
     }
 }
 
-pub(super) const PROBE_HELP: &str =
-    "For a load balancer, where no address can move. It answers HTTP 200 only on the active node.";
+pub(super) const PROBE_HELP: &str = "Lets an external load balancer find the active node in networks where a floating IP is not possible. \
+         This port returns HTTP 200 only on the node that runs the service.";
 
 /// The fields of a new database. `value` reads a field of the submitted form.
 pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) -> Vec<Field> {
@@ -231,12 +231,23 @@ pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) ->
     let fields = vec![
         Field { required: true, ..text("name", "Service name", ("", "")) },
         text("address", "IP address", ("This floating IP moves with the primary.", "192.0.2.83/24")),
-        clients_field("They log in with a password. Default: the network of the address.", value("clients")),
+        clients_field(
+            "Clients from these networks can log in with a password. Default: the subnet of the floating IP.",
+            value("clients"),
+        ),
         mode_field(offer, value("mode")),
         Field {
             widget: Widget::Options,
             choices: [(String::new(), "automatic".into())].into_iter().chain(nodes).collect(),
-            ..text("source", "Use the data of", ("Default: the only node that has data, or an empty server.", ""))
+            ..text(
+                "source",
+                "Use the data of",
+                (
+                    "The node whose existing data the database starts with. Default: the only node that has data; if \
+                 no node has any, the database starts empty.",
+                    "",
+                ),
+            )
         },
         text(
             "read_address",
@@ -263,10 +274,11 @@ pub fn settings_fields(offer: &Offer, [clients, mode, settings, access]: [String
     let help =
         "One name = value per line, for all instances. If a setting needs a restart, the instances restart one by one.";
     let settings = field("settings", "Server settings", (help, ""), settings);
-    let help = "Lines of pg_hba.conf, for all instances: type, database, user, address, method. The first match \
-        applies, before the client networks. Replication is always allowed.";
+    let help = "pg_hba.conf rules for all instances, one per line: type, database, user, address, method. The first \
+         matching rule applies, and these rules are checked before the client networks; replication is always \
+         allowed.";
     let fields = vec![
-        clients_field("They log in with a password.", clients),
+        clients_field("Clients from these networks can log in with a password.", clients),
         mode_field(offer, mode),
         Field { widget: Widget::Lines, ..settings },
         Field { widget: Widget::Lines, ..field("access", "Access rules", (help, ""), access) },

@@ -50,11 +50,12 @@ impl Effect {
                 (sentence!("Unfreeze {services}", services), text)
             }
             Command::Lock => {
-                let text = "Until you unlock them, no service starts or moves, even after a failure.";
+                let text = "Until you unlock the services, none of them starts or moves, even after a failure.";
                 (sentence!("Lock services"), text)
             }
             Command::Unlock => {
-                let text = "Services start and move again. Those that were held back by the lock do so at once.";
+                let text = "Services can start and move again. Any start or move that the lock was blocking happens \
+                     immediately.";
                 (sentence!("Unlock services"), text)
             }
             _ => return None,

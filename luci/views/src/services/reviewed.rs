@@ -19,15 +19,16 @@ use crate::layout::header::HeadPanel;
 const DATA: &[(&str, &str)] =
     &[("replicated", "Replicated between two nodes"), ("shared", "On a file system that all nodes mount")];
 const IMAGES: &[(&str, &str)] = &[
-    ("pull", "Pull and build new ones"),
-    ("local", "Those that the owner has now"),
-    ("former", "Those before the last update"),
-    ("same", "The same ones, without a restart"),
+    ("pull", "Pull and build new images"),
+    ("local", "The images now on the service's node"),
+    ("former", "The images from before the last update"),
+    ("same", "The current images, without a restart"),
 ];
 pub(super) const FILES_HELP: &str = "Full paths of files or folders, separated by commas.";
-pub(super) const FILES_FROM_HELP: &str = "Choose a node if the nodes have different settings.";
-pub(super) const SPACE_HELP: &str =
-    "NODE/GROUP, NODE/DISK or NODE/file. Default: a volume group with room, else an empty disk, else a file.";
+pub(super) const FILES_FROM_HELP: &str =
+    "If the configuration files differ between nodes, choose the node to copy them from.";
+pub(super) const SPACE_HELP: &str = "Where each node stores its replica: NODE/GROUP (a volume group), NODE/DISK or NODE/file. The default is \
+         a volume group with enough free space, then an empty disk, then a file.";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
@@ -73,16 +74,22 @@ impl Form {
                 "Start the project with docker compose up on one node. The cluster takes it over, with its data and \
                     images. Your Compose file is not changed."
             }
-            Self::UpdateApplication => "Every node gets the images before the containers restart.",
+            Self::UpdateApplication => "The images are copied to every node before the containers restart.",
             Self::RemoveApplication => {
-                "The service leaves the cluster. One node runs its containers, with all their data."
+                "The cluster stops managing this service. Its containers then run on a single node, with all \
+                     their data."
             }
-            Self::AddFolder => "Two nodes get a replica of the folder. A write is complete when both have it.",
-            Self::GrowFolder => "The service keeps running. A folder cannot shrink.",
-            Self::RemoveFolder => "One node keeps the files in a plain folder. The service then runs only there.",
+            Self::AddFolder => {
+                "The folder is mirrored between two nodes. A write completes only when both nodes have stored it."
+            }
+            Self::GrowFolder => "The service keeps running while the folder grows. You cannot shrink the folder later.",
+            Self::RemoveFolder => {
+                "The files are kept in an ordinary folder on one node. The service can then run only on that node."
+            }
             Self::SyncFiles => {
-                "The files of one node are copied to all others, which keep the replaced files as a version. From then \
-                    on, changes on the owner reach the failover nodes automatically. No server is reloaded."
+                "The files are copied from one node to all others, which save the replaced files as an \
+                     earlier version; no server is reloaded. From then on, changes on the node that runs the \
+                     service are copied to the failover nodes automatically."
             }
         }
     }
@@ -166,10 +173,17 @@ impl FormSubject {
             "name" => {
                 needed("Service name", "A new name, or the name of an existing application to add the project to.", "")
             }
-            "directory" => {
-                needed("Directory", "The folder with the Compose file, or with several running projects.", "/srv/shop")
-            }
-            "mountpoint" => needed("Mount point", "The files that are there now are copied.", "/srv/shop"),
+            "directory" => needed(
+                "Directory",
+                "The folder that contains the Compose file, or a folder that contains several running Compose \
+                     projects.",
+                "/srv/shop",
+            ),
+            "mountpoint" => needed(
+                "Mount point",
+                "Existing files in this directory are copied into the replicated folder.",
+                "/srv/shop",
+            ),
             "probe_port" => text("Probe port", super::databases::PROBE_HELP, "8008"),
             "address" => text(
                 "IP address",
@@ -178,7 +192,8 @@ impl FormSubject {
             ),
             "needed" => text(
                 "Containers that clients need",
-                "Only their failure moves the service. The preview shows the default.",
+                "The service fails over only if one of these containers fails. The preview shows which \
+                     containers are chosen by default.",
                 "web,db",
             ),
             "project" => {
@@ -190,11 +205,16 @@ impl FormSubject {
             "data" => Field { widget: Widget::Choice(DATA), ..text("Where is the data?", "", "") },
             "images" => Field { widget: Widget::Choice(IMAGES), ..text("Images", "", "") },
             "size" if self.form == Form::GrowFolder => needed("New size", "", "40G"),
-            "size" => {
-                Field { required: is_folder, ..text("Size of the replicated folder", "It can grow later.", "20G") }
-            }
+            "size" => Field {
+                required: is_folder,
+                ..text("Size of the replicated folder", "You can increase the size later.", "20G")
+            },
             "paths" => text("Additional files to synchronize", FILES_HELP, ""),
-            "except" => text("Exceptions", "Paths or names that stay on each node.", "*.local"),
+            "except" => text(
+                "Exceptions",
+                "Paths or file names that are not synchronized, so that each node keeps its own version.",
+                "*.local",
+            ),
             "also" => {
                 text("Files that contain a node name", "Files to synchronize even though they contain a node name.", "")
             }
@@ -203,11 +223,20 @@ impl FormSubject {
                     if name == "from" { ("Use the files of", FILES_FROM_HELP) } else { ("Use the data of", "") };
                 Field { widget: Widget::Options, choices: source_nodes(conf), ..text(label, help, "") }
             }
-            "port" => text("Port", "The client check connects to it. Default: a published port.", ""),
-            "local" => text("Data that stays on each node", "Paths and external volumes outside of the directory.", ""),
+            "port" => text(
+                "Port",
+                "The client check connects to this port. Default: one of the ports that the containers publish.",
+                "",
+            ),
+            "local" => text(
+                "Data that stays on each node",
+                "Paths and external volumes outside the application directory that do not move with the service.",
+                "",
+            ),
             "store" => text(
                 "Store for the volumes",
-                "With shared data: a folder outside of the directory that all nodes mount.",
+                "If the data is on a shared file system, enter a folder for the volumes. It must be outside \
+                     the application directory and mounted on all nodes.",
                 "",
             ),
             "space" => text("Space for the replicas", SPACE_HELP, ""),

@@ -100,33 +100,51 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
     let (help, example) = match key {
         "device" => {
             field.label = "Shared disk".into();
-            ("A blank disk, or one with a file system, that all nodes reach.", "/dev/disk/by-id/wwn-0x6001405a1")
+            (
+                "A disk that all nodes can access. It can be blank or already contain a file system.",
+                "/dev/disk/by-id/wwn-0x6001405a1",
+            )
         }
-        "size" => ("It can grow later.", "20G"),
+        "size" => ("You can increase the size later.", "20G"),
         "space" => (super::reviewed::SPACE_HELP, ""),
         "files" => (super::reviewed::FILES_HELP, ""),
         "files_from" => (super::reviewed::FILES_FROM_HELP, ""),
         "mountpoint" => ("Default: the data directory of the server, or a new directory in /srv.", ""),
-        "unit" if is_server => ("Default: the unit of the distribution.", ""),
-        "units" => ("They run with the server, such as PHP-FPM or a timer. Separate them with commas.", ""),
-        "port" => ("The client check connects to this port. Default: a port of the running server.", ""),
-        "page" => (
-            "A path or URL that depends on the back end. It gets a report-only client check, as does every other open \
-             port.",
-            "/health",
-        ),
-        "cloud" => ("Adds the agent that routes the address to the active node. Not tested in a cloud.", ""),
-        "require_fencing" => (
-            "Only a service without shared data can fail over without fencing. Otherwise it needs a fence device or the watchdog.",
+        "unit" if is_server => ("Default: the systemd unit that your Linux distribution provides for this server.", ""),
+        "units" => (
+            "Additional systemd units that run together with the server, such as PHP-FPM or a timer. Separate \
+             them with commas.",
             "",
         ),
-        "gateway" => ("Without fencing: a router that answers pings, or none. Default: the gateway of the nodes.", ""),
+        "port" => ("The client check connects to this port. Default: a port of the running server.", ""),
+        "page" => (
+            "A path or URL that works only when the back end is up. The cluster checks it, and every other \
+                 open port, but only reports failures and does not recover the service.",
+            "/health",
+        ),
+        "cloud" => (
+            "Adds the resource agent that routes the floating IP to the active node. This feature has not been \
+             tested in a real cloud.",
+            "",
+        ),
+        "require_fencing" => (
+            "Only a service without shared data can fail over without fencing. Any other service needs a \
+                 fence device or the watchdog.",
+            "",
+        ),
+        "gateway" => (
+            "Used only if the service fails over without fencing: enter a router that the nodes can ping to test \
+             their connectivity, or none. Default: the default gateway of the nodes.",
+            "",
+        ),
         "interface" => ("Required in AWS and Google Cloud.", "eth0"),
-        "route_table" => {
-            ("AWS only: the route table of the overlay address. The nodes need /usr/bin/aws.", "rtb-0123456789abcdef0")
-        }
+        "route_table" => (
+            "AWS only: the ID of the route table that routes the floating (overlay) IP. /usr/bin/aws must be \
+                 installed on the nodes.",
+            "rtb-0123456789abcdef0",
+        ),
         "probe_port" => (super::databases::PROBE_HELP, "8008"),
-        "target" => ("Default: all machines in the network of the address.", "10.0.0.0/24"),
+        "target" => ("Default: all machines in the subnet of the floating IP.", "10.0.0.0/24"),
         _ => return Field { name: name.into(), hides_name: true, value, ..field },
     };
     Field { name: name.into(), hides_name: true, value, help: help.into(), placeholder: example.into(), ..field }

@@ -139,7 +139,7 @@ service:web is recoverable: node1 stopped responding
   NO  fencing complete       node1 stopped responding and must be fenced first (status: fence_tool ls; if the node is off, run fence_ack_manual)
 
 node2 is the next choice
-  yes failover domain        first choice: no failover domain, all nodes are equal
+  yes failover domain        first choice: the service has no failover domain, so no node is preferred
   -   load                   runs 1 other service
   -   connectivity           does not reach gateway
 ";

@@ -97,7 +97,7 @@ async fn unsuitable_units(next: &LoadedConf, present: Option<&LoadedConf>) -> Ve
         tell(&unit, "unit-enabled-at-boot", text, hint);
     }
     for unit in unsuitable.missing {
-        let text = sentence!("systemd on this node does not know {unit}", unit);
+        let text = sentence!("the systemd unit {unit} does not exist on this node", unit);
         tell(&unit, "agent-no-unit", text, sentence!("correct its name, or install it on every node of the service"));
     }
     findings

@@ -93,12 +93,12 @@ impl Difference {
                 configured = conf.name
             ),
             Self::OwnId(id) => sentence!(
-                "corosync on {node} has the node ID {id}, which cluster.conf does not give to this node",
+                "corosync on {node} uses the node ID {id}, which differs from the ID of this node in cluster.conf",
                 node,
                 id = id.0
             ),
             Self::Nodes => sentence!(
-                "corosync on {node} has the nodes {running}, but cluster.conf has {configured}",
+                "corosync on {node} is running with the node list {running}, but cluster.conf lists {configured}",
                 node,
                 running = list(running.nodes().iter().map(|entry| (entry.label(), entry.id))),
                 configured = list(conf.nodes.iter().map(|node| (node.name.as_str(), Some(node.id))))
@@ -144,7 +144,7 @@ pub fn other_times(node: &str, conf: &Conf, running: &RuntimeConf, at: Time) -> 
     let count = if watchdog::is_used(conf) { all.len() } else { usize::from(running.text(DIGEST_KEY).is_some()) };
     let (setting, found, wanted) = all.into_iter().take(count).find(|(_, found, wanted)| found != wanted)?;
     let cause = sentence!(
-        "corosync on {node} runs with {setting} {found} ms, but cluster.conf gives {wanted} ms",
+        "corosync on {node} is running with {setting} set to {found} ms, but cluster.conf specifies {wanted} ms",
         node,
         setting,
         found,
@@ -167,7 +167,9 @@ pub fn uses_key_file(running: &RuntimeConf) -> bool {
 pub fn missing_key(node: &str, key: &Path, at: Time) -> Alarm {
     let file = key.display().to_string();
     let cause = sentence!("The cluster key {file} is missing on {node}", file, node);
-    let remedy = sentence!("Copy it from another node. For a new cluster, create it on one node with: corosync-keygen");
+    let remedy = sentence!(
+        "Copy the key from another node. For a new cluster, create the key on one node with: corosync-keygen"
+    );
     Alarm::new(AlarmKind::CorosyncDiffers, cause, remedy, at)
 }
 

@@ -52,16 +52,18 @@ impl UnusableReason {
 
     fn explain(&self, node: &str) -> [Sentence; 2] {
         let shown = |path: &PathBuf| path.display().to_string();
-        let other = sentence!("Select another watchdog with the attribute device of the fence device.");
+        let other = sentence!("Select a different watchdog by setting the device attribute of the fence device.");
         let (why, remedy) = match self {
             Self::NoDevice => (
                 sentence!("it has no watchdog"),
-                sentence!("Load the driver of its watchdog.")
-                    .with_command(sentence!("If it has none, run on {node}:", node), "modprobe softdog"),
+                sentence!("Load the kernel driver for the node's watchdog.").with_command(
+                    sentence!("If the node has no hardware watchdog, run on {node}:", node),
+                    "modprobe softdog",
+                ),
             ),
             Self::NoDriver(Module { name, is_installed: true }) => (
                 sentence!("its driver {name} is blacklisted or not loaded", name),
-                sentence!("Remove it from /etc/modprobe.d.")
+                sentence!("Remove the driver's blacklist entry from /etc/modprobe.d.")
                     .with_command(sentence!("Then run on {by}:", by = node), format!("modprobe {name}")),
             ),
             Self::NoDriver(Module { name, is_installed: false }) => (
@@ -87,14 +89,23 @@ impl UnusableReason {
             ),
             Self::NotWatchdog(path) => (sentence!("{path} is not a watchdog", path = shown(path)), other),
             Self::SoftdogInVm => (
-                sentence!("softdog pauses together with a virtual machine"),
+                sentence!("softdog cannot reset a paused virtual machine, because it is paused along with the machine"),
                 sentence!("Add a watchdog to the virtual machine, or accept the risk with softdog_in_vm=\"1\"."),
             ),
             Self::NoWayOut(path) => (
-                sentence!("{path} would also reset the node after a clean stop", path = shown(path)),
-                sentence!("Load its driver with nowayout=0."),
+                sentence!(
+                    "{path} cannot be turned off, so it would reset the node even after rgmanager stops cleanly",
+                    path = shown(path)
+                ),
+                sentence!("Load the watchdog driver with the option nowayout=0."),
             ),
-            Self::StopsOnClose(path) => (sentence!("{path} stops if rgmanager is killed", path = shown(path)), other),
+            Self::StopsOnClose(path) => (
+                sentence!(
+                    "{path} turns itself off if rgmanager is killed, so it would not reset the node",
+                    path = shown(path)
+                ),
+                other,
+            ),
             Self::Failed(path, error) => (
                 sentence!("cannot use {path} ({error})", path = shown(path), error = error.clone()),
                 sentence!(

@@ -105,7 +105,8 @@ pub fn is_leftover(folder: &str, name: &str) -> bool {
 
 pub fn too_large() -> Sentence {
     sentence!(
-        "the paths have more than {count} files or {size} MiB; keep data in a replicated folder",
+        "the paths to synchronize contain more than {count} files or {size} MiB; use a replicated folder for \
+             application data",
         count = FILES_MAX,
         size = BYTES_MAX >> 20
     )

@@ -32,7 +32,7 @@ pub(super) async fn run(Context { node, clock, reports }: Context, mut conf: wat
         let alarm = |(service, address): &(ServiceName, String)| {
             let cause = sentence!("The load balancer on {node} has no real server for {address}", node, address);
             let remedy = sentence!(
-                "Check the real servers and their weights. The log of ldirectord on {node} has the cause",
+                "Check the real servers and their weights. See the ldirectord log on {node} for the cause",
                 node
             );
             Alarm { service: Some(service.clone()), ..Alarm::new(AlarmKind::Other, cause, remedy, clock.now()) }

@@ -14,8 +14,11 @@ pub(super) async fn run(Context { node, clock, reports }: Context, mut faults: w
     faults.mark_changed();
     while faults.changed().await.is_ok() {
         let alarm = |(unit, why): (&String, &String)| {
-            let cause = sentence!("{node} cannot write the drop-ins of {unit}: {why}", node, unit, why);
-            let remedy = sentence!("Remove the cause. Until then, systemd may start or restart the unit on its own");
+            let cause = sentence!("{node} cannot write the systemd drop-in files for {unit}: {why}", node, unit, why);
+            let remedy = sentence!(
+                "Fix the write error. Until you do, systemd may start or restart the unit outside the control of \
+                 the cluster"
+            );
             Alarm::new(AlarmKind::Other, cause, remedy, clock.now())
         };
         let alarms = faults.borrow().iter().take(ALARMS_MAX).map(alarm).collect();

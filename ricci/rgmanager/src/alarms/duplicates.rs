@@ -159,13 +159,16 @@ impl Duplicates {
                 name,
                 owner
             );
-            let remedy =
-                sentence!("Find out what added it, and remove it from the network configuration of {node}", node);
+            let remedy = sentence!(
+                "Find out what added the address, and remove the address from the network configuration of {node}",
+                node
+            );
             self.removed.insert(found.address, alarm(cause, remedy));
             return None;
         }
         let cause = sentence!(
-            "{node} has the address {address}, but its service {name} runs on {owner}",
+            "{node} has the address {address}, but that address belongs to the service {name}, which runs on \
+                 {owner}",
             node,
             address,
             name,
@@ -259,8 +262,13 @@ async fn running(
 
 fn unit_alarm(node: &str, unit: &str, stop: &str, (service, owner): (&ServiceStatus, &NodeName), at: Time) -> Alarm {
     let name = service.name.bare();
-    let cause =
-        sentence!("{unit} is running on {node}, but its service {name} runs on {owner}", unit, node, name, owner);
+    let cause = sentence!(
+        "{unit} is running on {node}, but it belongs to the service {name}, which runs on {owner}",
+        unit,
+        node,
+        name,
+        owner
+    );
     let remedy = Alarm::remedy_with(sentence!("Run on {host}:", host = node), stop.to_owned());
     Alarm { service: Some(service.name.clone()), ..Alarm::new(AlarmKind::DuplicateUnit, cause, remedy, at) }
 }

@@ -78,10 +78,14 @@ impl LinkOutage<'_> {
         let Ok(own) = address.parse() else { return check_all };
         let Ok(interface) = links::find(own) else { return check_all };
         let Some(interface) = interface else {
-            return sentence!("No network interface of {node} has its address {address}.", node = host, address);
+            return sentence!(
+                "The address {address} of {node} is not configured on any of its network interfaces.",
+                node = host,
+                address
+            );
         };
         if !interface.is_up() {
-            let advice = sentence!("Its interface is down. Run on {host}:", host);
+            let advice = sentence!("The network interface of this link is down. Run on {host}:", host);
             Alarm::remedy_with(advice, format!("ip link set {} up", shell_word(&interface.name)))
         } else if !interface.works() {
             sentence!(

@@ -39,7 +39,7 @@ async fn alarms_of(service: &Service, node: &NodeName, at: Time) -> Vec<Alarm> {
         for job in Box::pin(Server::read(&mut Bus::default(), unit)).await.iter().flat_map(Server::failed_jobs) {
             let cause = sentence!("The job {job} of {name} has failed on {node}", job, name, node);
             let unit = shell_word(job);
-            let remedy = sentence!("Remove the cause, then run the job again.")
+            let remedy = sentence!("Fix the cause of the failure, then run the job again.")
                 .with_command(sentence!("To find the cause, run:"), format!("journalctl -u {unit}"))
                 .with_command(sentence!("Then run on {by}:", by = node), format!("systemctl start {unit}"));
             found.push(Alarm::new(AlarmKind::Job, cause, remedy, at));

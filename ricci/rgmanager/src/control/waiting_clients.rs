@@ -36,7 +36,7 @@ impl ActivatedConf {
                 severity: Severity::Warning,
                 place: ConfLocation { line: 1, column: 1, path: "/cluster".to_owned() },
                 text: fault.into(),
-                hint: "version and services are not affected".into(),
+                hint: "the new configuration version still applies, and services are not affected".into(),
             });
         }
         let Self { version, digest, findings, reply } = self;

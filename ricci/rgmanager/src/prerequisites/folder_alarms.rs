@@ -74,8 +74,12 @@ pub(super) async fn watch(mut observer: Observer) -> Option<()> {
 
 async fn of_module(node: &NodeName) -> Option<Fault> {
     let version = folders::unsupported_drbd().await?;
-    let cause =
-        sentence!("{node} has DRBD {version}, with which no replicated folder or DRBD resource starts", node, version);
+    let cause = sentence!(
+        "{node} has DRBD {version}, which is not supported, so replicated folders and DRBD resources cannot \
+             start there",
+        node,
+        version
+    );
     Some(Fault::new(cause, sentence!("Remove that module, and use DRBD 8.4 of the Linux kernel.")))
 }
 

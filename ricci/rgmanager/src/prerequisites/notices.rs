@@ -10,7 +10,8 @@ use node::applications::compose::Notice;
 /// For volumes in the directory.
 pub(super) fn exposed(application: &Application, service: &ServiceName, node: &NodeName) -> (Sentence, Sentence) {
     let remedy = sentence!(
-        "Moving them restarts the service, and changes the path to back up. Run: ccs -h {node} --movevolumes {name}",
+        "Moving the volumes restarts the service and changes the path that you need to back up. To move them, \
+             run: ccs -h {node} --movevolumes {name}",
         node,
         name = model::rhel6_text::shell_word(service.bare())
     );
@@ -30,21 +31,22 @@ pub(super) fn texts(
         Notice::Failing { container } => (
             sentence!("The container {container} of {name} is failing on {node}", container, name, node),
             sentence!(
-                "The service is not moved, because this container is not listed as needed. See: docker logs \
-                 {container}",
+                "The service does not fail over, because this container is not in the list of containers that \
+                     clients need. See: docker logs {container}",
                 container
             ),
         ),
         Notice::Slow { container } => (
             not_ready_text(container, name, node.as_str()),
             sentence!(
-                "It may be migrating data, and has {seconds} s (start_wait) unless you disable the service. See: docker logs {container}",
+                "The container may be migrating data; the cluster waits up to {seconds} s (start_wait) for it \
+                     unless you disable the service. See: docker logs {container}",
                 seconds = application.start_wait().as_secs(),
                 container
             ),
         ),
         Notice::FilesRefused { why, is_timeout: true, .. } => (
-            sentence!("Docker is too slow for {name} on {node}: {why}", name, node, why),
+            sentence!("Docker on {node} responds too slowly for the service {name}: {why}", name, node, why),
             sentence!(
                 "Check the load of {node}, and whether Docker and the storage of {directory} respond",
                 node,
@@ -55,7 +57,8 @@ pub(super) fn texts(
             sentence!("The Compose files of {name} cannot be started on {node}: {why}", name, node, why),
             match has_last_run {
                 true => sentence!(
-                    "Correct the files in {directory}. Until then, a start uses the project that last ran",
+                    "Correct the files in {directory}. Until then, the service starts with the version of the \
+                         Compose project that ran last",
                     directory
                 ),
                 false => sentence!(
@@ -72,8 +75,9 @@ pub(super) fn texts(
                 former
             ),
             sentence!(
-                "To keep the new data, delete that folder on {node}. To go back to the previous data, freeze the \
-                 service, stop the containers, and move it in place of {present}",
+                "To keep the new data, delete the folder with the previous data on {node}. To go back to the \
+                     previous data, freeze the service, stop the containers, and replace {present} with that \
+                     folder",
                 node,
                 present = format!("{}/{volume}", application.volumes_folder())
             ),
@@ -93,18 +97,20 @@ pub(super) fn texts(
         ),
         Notice::Withheld { names } => (
             sentence!(
-                "{name} no longer starts these services of its profiles, because they may be jobs: {names}",
+                "{name} no longer starts these services from its Compose profiles, because they may be \
+                     one-time jobs: {names}",
                 name,
                 names
             ),
             sentence!(
-                "To confirm that, set skip={names} in its Compose resource. To start them every time, set skip=none",
+                "To keep skipping these services, set skip={names} in the Compose resource. To start them \
+                     every time, set skip=none",
                 names
             ),
         ),
         Notice::Skipped { part } => (
             sentence!(
-                "{part} runs on {node}, but will not follow {name}, because it is listed in skip",
+                "{part} runs on {node}, but will not move with {name}, because it is listed in the skip setting",
                 part,
                 node,
                 name
@@ -155,7 +161,8 @@ pub(super) fn texts(
         Notice::NameTaken { volume } => (
             sentence!("The volume {volume} on {node} differs from the data that {name} uses", volume, node, name),
             sentence!(
-                "docker compose would use it. Save what you need from it, then run there: docker volume rm {volume}",
+                "docker compose would use this volume instead of the data of the service. Save what you need \
+                     from the volume, then run on that node: docker volume rm {volume}",
                 volume
             ),
         ),

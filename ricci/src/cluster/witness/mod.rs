@@ -55,7 +55,7 @@ pub(crate) async fn read(
     State(app): State<Arc<App>>,
     Extension(manager): Extension<Manager>,
 ) -> Result<Json<WitnessCertificate>, ApiError> {
-    let none = || ApiError::new(ProblemCode::NotFound, "this node has no certificate of a witness");
+    let none = || ApiError::new(ProblemCode::NotFound, "this node has no certificate for a witness (quorum device)");
     let certificate = stored(&app).await?.ok_or_else(none)?;
     tracing::info!(who = %manager, "certificate of the witness sent to a manager, for another node");
     Ok(Json(certificate))

@@ -242,7 +242,7 @@ pub(super) fn find(all: &[ProgramHints], is_allowed: impl Fn(&str) -> bool) -> P
     surplus.retain(|path| !roots.paths.iter().any(|root| is_within(path, root)));
     let reasons = [
         (elsewhere, sentence!("only folders below /opt, /srv, /usr/local, /var/www and /home are compared")),
-        (mixed, sentence!("a part of that folder is storage, or is synchronized for another service")),
+        (mixed, sentence!("the folder includes storage, or files that are synchronized for another service")),
         (surplus, sentence!("the comparison has reached its limits")),
     ];
     for (paths, why) in reasons.into_iter().filter(|(paths, _)| !paths.is_empty()) {

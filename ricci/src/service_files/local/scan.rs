@@ -76,7 +76,7 @@ impl Scanner {
                 Ok(folder) => walk.visit(&FolderEntry { folder: &folder, path })?,
                 Err(Errno::NOENT) => drop(walk.stamps.insert(self.full(path), None)),
                 Err(Errno::NOTDIR | Errno::LOOP) => {
-                    return Err(sentence!("{path} is behind a link; name its real path", path));
+                    return Err(sentence!("the path {path} leads through a symbolic link; enter the real path", path));
                 }
                 Err(error) => return Err(cannot_read(path, error)),
             }

@@ -115,7 +115,7 @@ async fn end_copy<'a>(app: &'a App, name: &str) -> Result<tokio::sync::MutexGuar
             return Ok(held);
         }
     }
-    Err(ApiError::refused(sentence!("another step still changes the storage of this node; try again later")))
+    Err(ApiError::refused(sentence!("another step is still changing the storage of this node; try again later")))
 }
 
 async fn perform(app: &App, step: FolderStep) -> Result<Sentence, ApiError> {
@@ -192,7 +192,8 @@ pub(crate) async fn copy_in(name: &str, pass: Pass) -> Result<Sentence, ApiError
         return Ok(sentence!("{directory} copied to {device}", directory = mountpoint, device));
     }
     Ok(sentence!(
-        "{directory} copied to {device}; these programs keep working in the originals until you restart them: {programs}",
+        "{directory} copied to {device}; these programs continue to use the original files until you restart \
+             them: {programs}",
         directory = mountpoint,
         device,
         programs
@@ -239,7 +240,7 @@ async fn resize(name: &str) -> Result<Sentence, ApiError> {
     // ext4 leaves out a last block group that is too small.
     if bytes + (wanted / 50).min(128 << 20) < wanted {
         return Err(ApiError::refused(sentence!(
-            "{mountpoint} has only {size}; check on both nodes: drbdadm status {name}",
+            "the size of {mountpoint} is still only {size}; check on both nodes: drbdadm status {name}",
             mountpoint,
             size = size_text(bytes),
             name
@@ -369,12 +370,17 @@ async fn put_in_place(copy: &str, mountpoint: &str, in_place: bool) -> Result<(S
     }
     let done = match originals {
         Some(strays) if is_stray => sentence!(
-            "the files are in {target}, and those that were written outside of the folder in {strays}",
+            "the files are in {target}; files that were written outside of the replicated folder are in {strays}",
             target,
             strays
         ),
         Some(originals) => {
-            sentence!("the files are in {target}, and those from before the folder in {originals}", target, originals)
+            sentence!(
+                "the files are in {target}; the original files from before the folder was replicated are in \
+                 {originals}",
+                target,
+                originals
+            )
         }
         None => sentence!("the files are in {target}", target),
     };

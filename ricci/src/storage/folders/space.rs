@@ -177,7 +177,7 @@ pub(crate) async fn enlarge(name: &str, size_mb: u64) -> Result<Sentence, ApiErr
     } else if size_bytes < size_mb << 20 {
         run("lvm", &["lvextend", "--yes", "--size", &format!("{size_mb}m"), &device]).await?;
     }
-    Ok(sentence!("the replica has {size}", size = size_text(size_mb << 20)))
+    Ok(sentence!("the size of the replica is now {size}", size = size_text(size_mb << 20)))
 }
 
 /// Also removes what an interrupted `create` has left.

@@ -47,8 +47,11 @@ pub(super) fn parse(specification: &str, place: SourceLocation, report: &mut Rep
             report.warning(place, "prefix-misplaced", text, sentence!("read as /{prefix}", prefix));
         }
     } else if let Some(field) = fields.peek().filter(|_| !has_gap) {
-        let text =
-            sentence!("{field} appears in place of the prefix length of {address}", field = short(field), address);
+        let text = sentence!(
+            "{address} is followed by {field} where a prefix length is expected",
+            field = short(field),
+            address
+        );
         report.warning(place, "prefix-missing", text, "the prefix length of the interface applies");
         // A number is valid here only as a prefix length.
         fields.next_if(|field| field.starts_with(|c: char| c.is_ascii_digit()));

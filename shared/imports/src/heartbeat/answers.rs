@@ -92,7 +92,8 @@ fn controls(question: &Question, nodes: &[NodeName]) -> Vec<Control> {
             nodes.iter().zip(1..).map(|(node, number)| field(link_key(number), label(node))).collect()
         }
         "unit-name" => {
-            let control = |unit: String| field(unit_key(&unit), sentence!("Unit instead of {unit}", unit).into());
+            let control =
+                |unit: String| field(unit_key(&unit), sentence!("systemd unit to use instead of {unit}", unit).into());
             Vec::from_iter(question.unit.clone().map(control))
         }
         _ => Vec::new(),
@@ -146,6 +147,12 @@ mod tests {
         let mistakes = import(&[("watchdog", "maybe"), ("wachdog", "yes"), ("quorum-device", "")]).report.mistakes;
         let unused: Vec<&str> =
             mistakes.iter().filter(|it| it.rule == "answer-unused").map(|it| it.text.as_str()).collect();
-        assert_eq!(unused, ["the import has no question wachdog", "the answer to watchdog must be yes or no"]);
+        assert_eq!(
+            unused,
+            [
+                "the answer wachdog does not match any question of this import",
+                "the answer to watchdog must be yes or no"
+            ]
+        );
     }
 }

@@ -82,7 +82,7 @@ fn check_key(line: &Line, words: &[&str], report: &mut Report) {
             let text = "crc detects damaged messages but not forged ones";
             report.note(place, "key-weak", text, NEW_KEY);
         }
-        ["crc", ..] => report.warning(place, "key-unexpected", "crc has no key", REFUSED),
+        ["crc", ..] => report.warning(place, "key-unexpected", "the crc method does not take a key", REFUSED),
         ["md5" | "sha1"] => report.warning(place, "key-missing", "the key is missing", REFUSED),
         ["md5" | "sha1", _] => {}
         ["md5" | "sha1", ..] => {

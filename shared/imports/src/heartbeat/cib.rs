@@ -75,8 +75,13 @@ fn report_constraints(document: &Document, report: &mut Report) {
     for constraints in document.select("/cib/configuration/constraints") {
         for constraint in document.children(constraints).filter(|id| document.name(*id) != "rsc_location") {
             let id = short(text(document, constraint, "id"));
-            let question = sentence!("Must services start in a certain order or on one node? {id} requires it.", id);
-            let default = "services are independent; to order them, set depend on a service";
+            let question = sentence!(
+                "Do the services have to start in a certain order or run on the same node? The constraint {id} \
+                 requires this.",
+                id
+            );
+            let default =
+                "the services are imported as independent; to start one after another, set its depend attribute";
             report.ask(place(document, constraint), "constraint", question, default);
         }
     }
@@ -92,7 +97,10 @@ fn read_group(document: &Document, element: ElementId, report: &mut Report) -> O
             document.children_named(element, "primitive").map(|id| read_resource(document, id, report)).collect()
         }
         "clone" | "master_slave" | "master" => {
-            let text = sentence!("{name} runs on several nodes at once, which services cannot", name = short(id));
+            let text = sentence!(
+                "{name} runs on several nodes at once, which an imported service cannot do",
+                name = short(id)
+            );
             report.error(place, "clone", text, "left out; start it with systemd on each node");
             return None;
         }

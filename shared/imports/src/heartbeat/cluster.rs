@@ -137,7 +137,7 @@ fn fate_of_ipfail(entry: &Entry, entries: &[Entry], settings: &Settings) -> Opti
     }
     let (outcome, reason) = match settings.follows_ping {
         _ if !ping::has_targets(entries) => (Outcome::Dropped, "ipfail has no effect without ping nodes"),
-        true => (Outcome::Translated, "services follow the connectivity targets"),
+        true => (Outcome::Translated, "services move to a node that can reach the connectivity targets"),
         false => (Outcome::Dropped, "ipfail has no effect unless auto_failback is on or off"),
     };
     Some((outcome, reason.into()))
@@ -151,7 +151,7 @@ fn fate_of_setting(entry: &Entry, settings: &Settings, nodes: &[NodeName]) -> Op
             let is_node = |word: &String| nodes.iter().any(|node| node.0.eq_ignore_ascii_case(word));
             return Some(match entry.words().iter().all(is_node) {
                 true => (Outcome::Used, "node of the cluster".into()),
-                false => (Outcome::Translated, "node of the cluster under another name".into()),
+                false => (Outcome::Translated, "imported as a cluster node with a different name".into()),
             });
         }
         "keepalive" => {
@@ -186,10 +186,12 @@ fn fate_of_part(entry: &Entry) -> (Outcome, Text) {
         "warntime" => (Outcome::Dropped, "corosync logs late messages automatically"),
         "respawn" | "failfast" => (Outcome::Dropped, "the cluster does not start this program"),
         "watchdog" => (Outcome::Dropped, "the watchdog needs a longer timeout than before"),
-        "quorum_server" => (Outcome::Dropped, "a quorum device replaces it"),
+        "quorum_server" => (Outcome::Dropped, "a quorum device replaces the quorum server"),
         "crm" | "pacemaker" if parse_switch(entry.word()) == Some(false) => (Outcome::Used, "haresources is used"),
         "crm" | "pacemaker" => (Outcome::Dropped, "haresources is not used"),
-        "auto_failback" | "nice_failback" => (Outcome::Dropped, "cib.xml decides whether services return"),
+        "auto_failback" | "nice_failback" => {
+            (Outcome::Dropped, "cib.xml determines whether services fail back to their preferred node")
+        }
         "autojoin" => (Outcome::Dropped, "nodes join only if they are in cluster.conf"),
         _ => (Outcome::Dropped, "no successor"),
     };

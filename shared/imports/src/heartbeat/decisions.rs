@@ -13,9 +13,9 @@ use model::sentence;
 
 /// Heartbeat's helper programs and their replacements.
 const HELPERS: &[(&str, &str)] = &[
-    ("dopd", "not started; set the handler fence-peer of DRBD to /usr/libexec/ricci/fence_drbd"),
-    ("pingd", "not started; it only served clusters with crm on"),
-    ("cibmon", "not started; it only served clusters with crm on"),
+    ("dopd", "not started; set the fence-peer handler of DRBD to /usr/libexec/ricci/fence_drbd"),
+    ("pingd", "not started; this program was needed only with the setting crm on"),
+    ("cibmon", "not started; this program was needed only with the setting crm on"),
     ("mgmtd", "not started; luci replaces the graphical interface"),
 ];
 
@@ -32,8 +32,8 @@ pub(super) fn ask(entries: &[Entry], settings: &Settings, nodes: usize, report: 
 fn ask_about_lone_start(settings: &Settings, entries: &[Entry], report: &mut Report) {
     let place = find(entries, "initdead").map_or(File::HaCf.whole(), place);
     let text = sentence!(
-        "May a node that boots alone start the services? Heartbeat started them after {time}, even if the other node still ran \
-         them.",
+        "Should a node start the services if it boots while the other node is unreachable? Heartbeat started \
+             them after {time}, even if the other node was still running them.",
         time = seconds(settings.initdead_ms)
     );
     let default = "no, it waits for the other node; with working fencing, set wait_for_all=\"0\" in <cman>";
@@ -44,7 +44,10 @@ fn ask_about_lone_start(settings: &Settings, entries: &[Entry], report: &mut Rep
 pub(super) fn start_alone(settings: &Settings, report: &mut Report) -> Edit {
     let wait_s = settings.initdead_ms.div_ceil(1000).max(1);
     let time = seconds(wait_s.saturating_mul(1000));
-    report.set_default("lone-start", sentence!("only the services without fencing, after {time}", time));
+    report.set_default(
+        "lone-start",
+        sentence!("the node starts only the services that need no fencing, after waiting {time}", time),
+    );
     Edit::SetRm { attributes: changes([(START_ALONE_AFTER, wait_s.to_string().as_str())]) }
 }
 
@@ -60,11 +63,12 @@ fn ask_about_programs(entries: &[Entry], report: &mut Report) {
     }
     if let Some(entry) = find(entries, "watchdog") {
         let text = "Should the watchdog reset a node that hangs?";
-        let default = "no; to use it, set watchdog in <rm> and a timeout of 15 s or more in its driver";
+        let default = "no; to use the watchdog, set the watchdog attribute in <rm>, and a timeout of 15 s or more in the \
+             watchdog driver";
         report.ask(place(entry), "watchdog", text, default);
     }
     if let Some(entry) = find(entries, "quorum_server") {
-        let text = "Can a third host decide which node continues?";
+        let text = "Is a third host available to decide which node keeps running when the nodes lose contact?";
         report.ask(place(entry), "quorum-device", text, "no quorum device");
     }
 }

@@ -34,11 +34,11 @@ const fn dropped(name: &'static str, reason: &'static str) -> Directive {
 }
 
 const CORE: &str = "internal Heartbeat setting";
-const CRM: &str = "only for clusters with crm on";
+const CRM: &str = "applies only to Heartbeat clusters with the setting crm on";
 const LOGS: &str = "logs go to the journal: journalctl -u rgmanager -u corosync";
 const SCHEDULING: &str = "corosync sets its own priority";
 const SIZES: &str = "messages are small and need no compression";
-const PORT: &str = "corosync uses UDP ports from 5405";
+const PORT: &str = "corosync uses UDP ports 5405 and up";
 
 pub(super) const DIRECTIVES: &[Directive] = &[
     words("node"),

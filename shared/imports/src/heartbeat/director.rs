@@ -93,8 +93,11 @@ fn report_lines(director: &Director, report: &mut Report) {
     };
     for setting in &director.settings {
         let is_replaced = REPLACED.contains(&setting.name.as_str());
-        let reason =
-            if is_replaced { "the cluster starts ldirectord with its own value" } else { "load balancer setting" };
+        let reason = if is_replaced {
+            "the cluster overrides this setting when it starts ldirectord"
+        } else {
+            "load balancer setting"
+        };
         fate(setting.line, show(setting), (if is_replaced { Outcome::Dropped } else { Outcome::Used }, reason));
     }
     for service in &director.services {

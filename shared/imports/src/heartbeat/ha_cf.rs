@@ -74,7 +74,7 @@ fn words_of<'a>(line: &'a Line, report: &mut Report) -> Vec<&'a str> {
     // All values are ASCII.
     if let Some(remark) = words.iter().skip(2).position(|word| !word.is_ascii()) {
         words.truncate(remark + 2);
-        let text = "Heartbeat reads the remark after the value as further values";
+        let text = "Heartbeat reads the text after the value as more values, not as a comment";
         report.warning(File::HaCf.line(line.number), "remark", text, "ignored; comments begin with #");
     }
     words

@@ -93,7 +93,7 @@ pub(super) fn join_wrapped(lines: Vec<Group>, is_node: impl Fn(&str) -> bool, re
             word = short(first),
             line = group.place.line
         );
-        let hint = "join the lines, or end the previous line with a backslash; read as one line";
+        let hint = "join the lines, or end the previous line with a backslash; the import treats them as one line";
         report.error(line.place, "line-wrapped", text, hint);
         group.resources.push(read_resource(first, line.place, report));
         group.resources.extend(line.resources);

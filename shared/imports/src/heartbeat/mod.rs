@@ -180,7 +180,7 @@ fn read_groups(
 /// The text of a file, empty if it cannot be used.
 fn text<'t>(text: Option<&'t str>, file: File, report: &mut Report) -> &'t str {
     let hint = match file {
-        File::Cib => "with crm on, copy it from /var/lib/heartbeat/crm",
+        File::Cib => "if ha.cf has the setting crm on, copy the file from /var/lib/heartbeat/crm",
         _ => "copy all files from /etc/ha.d",
     };
     source::usable(text, file, hint, report)
@@ -193,7 +193,7 @@ fn cluster_name(entries: &[Entry]) -> &str {
 fn build(name: &str, nodes: &[NodeName], edits: &[Edit], report: &mut Report) -> Option<Document> {
     if nodes.is_empty() {
         let text = "ha.cf lists no nodes, so no cluster.conf can be created";
-        report.error(File::HaCf.whole(), "nodes-missing", text, "add a line with node and the names of all nodes");
+        report.error(File::HaCf.whole(), "nodes-missing", text, "add a node line that lists the names of all nodes");
         return None;
     }
     result::build(name, nodes, edits, report)

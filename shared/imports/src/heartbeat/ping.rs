@@ -73,7 +73,7 @@ pub(super) fn fate(entry: &Entry, entries: &[Entry], settings: &Settings) -> Opt
         let time = seconds(lost_after_ms(entries, settings));
         return Some((
             Outcome::Translated,
-            sentence!("a connectivity target is lost after {time} without a response", time).into(),
+            sentence!("a connectivity target is treated as unreachable after {time} without a response", time).into(),
         ));
     }
     if !PING.contains(&entry.name) {
@@ -101,9 +101,10 @@ pub(super) fn ask(entries: &[Entry], settings: &Settings, report: &mut Report) {
     };
     let names: Vec<String> = entries.iter().flat_map(targets_of).take(TARGETS_MAX).map(|target| target.name).collect();
     let text = sentence!(
-        "Should services move to a node that reaches {names}? Heartbeat only displayed it.",
+        "Should services move to a node that can reach {names}? Heartbeat only displayed the ping results.",
         names = short(&names.join(", "))
     );
-    let default = "no, luci and clustat show it; to move services, remove action=\"watch\" from <connectivity>";
+    let default = "no, luci and clustat only show the ping results; to move services, remove action=\"watch\" from \
+         <connectivity>";
     report.ask(place(entry), "ping", text, default);
 }

@@ -64,7 +64,7 @@ const SHIPPED: &[(&str, Successor)] = &[
     ("IPaddr2", Successor::Address),
     ("IPv6addr", Successor::Address),
     ("IPsrcaddr", agent(&[("type", "IPsrcaddr")], 1, &["ipaddress"])),
-    ("SendArp", Successor::Needless("address resources announce themselves")),
+    ("SendArp", Successor::Needless("IP address resources send their own ARP announcements")),
     (
         "Filesystem",
         Successor::Kind {
@@ -134,18 +134,20 @@ const QUESTIONS: &[(&str, &str, &str)] = &[
     ),
     (
         "drbddisk",
-        "drbddisk: does the configuration of DRBD contain the settings for fencing, as Storage in the manual shows?",
-        "the DRBD resource is used, and its start fails without these settings",
+        "drbddisk: does the DRBD configuration contain the fencing settings that the manual describes under \
+             Storage?",
+        "the DRBD resource is imported, but fails to start without the fencing settings",
     ),
     (
         "ldirectord",
         "ldirectord: is the package ldirectord installed on every node, with the same configuration file?",
-        "the file is used where it is",
+        "the configuration file is used in its current location",
     ),
     (
         "keepalived",
         "keepalived: does keepalived.conf contain a vrrp_instance? Then keepalived moves addresses, too.",
-        "the service starts keepalived with its current configuration; remove the vrrp_instance, or keepalived from the service if nothing else is left",
+        "the service starts keepalived with its current configuration; remove the vrrp_instance, or remove \
+             keepalived from the service if it has no other job",
     ),
     (
         "mysqld",
@@ -303,7 +305,9 @@ fn translate_script(
         return Translation::Missing(sentence!("invalid resource"));
     }
     if !resource.arguments.is_empty() {
-        return Translation::Missing(sentence!("init scripts run without arguments; write one that contains them"));
+        return Translation::Missing(sentence!(
+            "the cluster cannot pass arguments to an init script; write a script that contains the arguments"
+        ));
     }
     if ground.own_scripts.iter().any(|own| own == script) {
         let file = format!("/etc/ha.d/resource.d/{script}");
@@ -316,13 +320,13 @@ fn translate_script(
             place,
             "script-status",
             text,
-            "the script is used; Heartbeat evaluated its output and not its exit code",
+            "the script is imported; Heartbeat checked its output, but this cluster checks its exit code",
         );
         return Translation::Resource(spec("script", [("file", file.as_str())].into_iter()));
     }
     let unit = UNITS.iter().find(|(name, _)| *name == script).map_or(script, |(_, unit)| unit);
     if unit != script {
-        let text = sentence!("{script}: is {unit}.service its name on your nodes?", script, unit);
+        let text = sentence!("{script}: is the systemd unit named {unit}.service on your nodes?", script, unit);
         let default = sentence!("{unit}, as on Debian", unit).into();
         let unit = Some(unit.to_owned());
         report.questions.push(Question {

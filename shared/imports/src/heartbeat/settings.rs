@@ -57,7 +57,8 @@ impl Settings {
     }
 
     fn check_times(&self, entries: &[Entry], report: &mut Report) {
-        const HINT: &str = "Heartbeat does not start with these times; corosync gets consistent values";
+        const HINT: &str =
+            "Heartbeat does not start with these timing values; the import chooses consistent values for corosync";
         let least = self.keepalive_ms.saturating_mul(2);
         for name in ["deadtime", "deadping"] {
             let Some(entry) = find(entries, name) else { continue };
@@ -118,7 +119,12 @@ fn read_failback(entries: &[Entry], report: &mut Report) -> Failback {
     let found = entries.iter().rev().find(|entry| matches!(entry.name, "auto_failback" | "nice_failback"));
     let Some(entry) = found else {
         let text = "auto_failback is missing, so services always return to their home node";
-        report.note(File::HaCf.whole(), "failback-missing", text, "kept; to change it, set nofailback in the domains");
+        report.note(
+            File::HaCf.whole(),
+            "failback-missing",
+            text,
+            "this behavior is kept; to change it, set nofailback in the failover domains",
+        );
         return Failback::Legacy;
     };
     match (entry.name, parse_switch(entry.word())) {
@@ -149,7 +155,7 @@ fn check_order(entries: &[Entry], report: &mut Report) {
                 place(entry),
                 "setting-late",
                 text,
-                sentence!("Heartbeat uses {default}; corosync needs neither", default),
+                sentence!("Heartbeat uses {default} instead; corosync does not need this setting", default),
             );
         }
     }

@@ -127,13 +127,17 @@ fn report(name: &str, peers: &Peers<'_>, has_targets: bool, ledger: &mut Ledger)
             Difference::Details => ledger.changed(
                 group.items[0],
                 sentence!(
-                    "the times, weights and prefix lengths of {home} apply, and every check runs on every node",
+                    "the timing, weights and prefix lengths configured on {home} are used, and every check \
+                         runs on every node",
                     home
                 ),
             ),
             Difference::Substance => {
-                let reason =
-                    sentence!("{node} has other addresses, checks, scripts or virtual servers than {home}", node, home);
+                let reason = sentence!(
+                    "the addresses, checks, scripts or virtual servers on {node} differ from those on {home}",
+                    node,
+                    home
+                );
                 group.items.iter().for_each(|item| ledger.refused(*item, &reason));
                 obstacle.get_or_insert(reason);
             }
@@ -147,7 +151,10 @@ fn report(name: &str, peers: &Peers<'_>, has_targets: bool, ledger: &mut Ledger)
             .or_else(|| group.gaps.first().map(|gap| sentence!("{part} is not translated", part = ledger.text(*gap))));
     }
     if first.tracked.len() + first.hooks.len() > CHAIN_MAX {
-        obstacle = Some(sentence!("a service can have at most {limit} resources in a row", limit = CHAIN_MAX));
+        obstacle = Some(sentence!(
+            "a service can have at most {limit} resources that start one after the other",
+            limit = CHAIN_MAX
+        ));
     }
     let place = ledger.place(first.items[0]);
     if peers.len() == 1 {

@@ -185,7 +185,9 @@ fn require(tracked: TrackedCheck, timing: Timing, item: Item, group: &mut Group,
         ),
         TrackedCheck::Ping(_) => (
             Outcome::Changed,
-            "the service moves to a node that reaches more targets, but does not stop if there is none".into(),
+            "the service moves to a node that can reach more connectivity targets, but keeps running if there \
+                 is no such node"
+                .into(),
         ),
         TrackedCheck::Command(_) => {
             (Outcome::Translated, "the service runs only on a node where the check passes".into())

@@ -274,12 +274,17 @@ fn replicated(cib: &Cib, primitive: &Primitive, ledger: &mut Ledger) -> Result<R
         _ if primitive.class != "ocf" => return Err("only OCF agents can be promoted".into()),
         1 => "",
         count if count >= copies.max(2) => "all",
-        _ => return Err("either one instance or all instances can be promoted".into()),
+        _ => {
+            return Err("the cluster can promote either one instance or all instances, but no number in between".into());
+        }
     };
     if primitive.agent == "drbd" {
         ledger.changed(primitive.item, "requires DRBD 8.4 with the fence-peer handler /usr/libexec/ricci/fence_drbd");
     } else if !TESTED_PROMOTABLE.contains(&primitive.agent.as_str()) {
-        ledger.changed(primitive.item, "this agent is untested with the stand-ins for Pacemaker's tools");
+        ledger.changed(
+            primitive.item,
+            "this agent has not been tested with the cluster's replacements for the Pacemaker tools",
+        );
     }
     let provider = Some(primitive.provider.as_str()).filter(|name| !name.is_empty()).unwrap_or("heartbeat");
     let agent = format!("ocf:{provider}:{}", primitive.agent);
@@ -300,7 +305,10 @@ fn plain(primitive: &Primitive, ledger: &mut Ledger) -> Result<ResourceSpec, Tex
             match primitive.provider.as_str() {
                 "" | "heartbeat" => {}
                 _ if agent.starts_with("SAPHana") => {
-                    ledger.changed(primitive.item, "this agent is untested with the stand-ins for Pacemaker's tools");
+                    ledger.changed(
+                        primitive.item,
+                        "this agent has not been tested with the cluster's replacements for the Pacemaker tools",
+                    );
                 }
                 "pacemaker" => ledger.changed(primitive.item, "keep the package with Pacemaker's agents installed"),
                 _ => ledger.changed(primitive.item, "check that this agent does not call the tools of Pacemaker"),

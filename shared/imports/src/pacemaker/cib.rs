@@ -144,7 +144,7 @@ impl Cib {
                 ids.filter_map(|id| cib.ends.get(id)).flatten().take(RESOURCES_MAX).cloned().collect();
             cib.ends.entry(xml.text(tag, "id").to_owned()).or_insert(ends);
             let item = xml.item(tag, ledger);
-            ledger.translated(item, "its constraints apply to each of its resources");
+            ledger.translated(item, "the constraints on this tag are applied to each tagged resource");
         }
         read_other_sections(xml, ledger);
         cib
@@ -270,7 +270,13 @@ impl Cib {
             let (parameters, others): (Values, Values) = own.parameters.into_iter().partition(is_passed);
             if !others.is_empty() {
                 let names = Vec::from_iter(others.keys().take(10).map(|name| short(name))).join(", ");
-                ledger.changed(item, sentence!("left out, because the agent cannot read such a name: {names}", names));
+                ledger.changed(
+                    item,
+                    sentence!(
+                        "these parameters are left out, because the agent cannot read their names: {names}",
+                        names
+                    ),
+                );
             }
             self.primitives.push(Primitive {
                 item,

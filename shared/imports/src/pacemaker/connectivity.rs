@@ -46,7 +46,7 @@ fn hosts_of_heartbeat(place: SourceLocation, answers: &Answers, ledger: &mut Led
     let label = "IP addresses, separated by commas".into();
     let controls = vec![Control { key: PING_HOSTS.to_owned(), label, is_switch: false }];
     let text = "Which hosts does pingd ping? See the ping lines of ha.cf.".into();
-    let default = "the rules on pingd are not translated".into();
+    let default = "the rules that use pingd are not imported".into();
     ledger.report.ask_once(Question { rule: "ping-hosts", place, text, default, controls, unit: None });
     split(answers.text(PING_HOSTS).unwrap_or_default()).take(HOSTS_MAX).map(str::to_owned).collect()
 }
@@ -113,7 +113,10 @@ fn report_differences(ping: &Primitive, ledger: &mut Ledger) {
     let unused = ping.parameters.keys().filter(|name| !matches!(name.as_str(), "host_list" | "name" | "multiplier"));
     report_unused(unused, ping, ledger);
     if get(&ping.meta, "target-role").eq_ignore_ascii_case("stopped") {
-        ledger.changed(ping.item, "it was stopped, but the target is active");
+        ledger.changed(
+            ping.item,
+            "the ping resource was stopped in Pacemaker, but the imported connectivity target is active",
+        );
     }
     if hosts(ping).count() > HOSTS_MAX {
         ledger.changed(ping.item, sentence!("only the first {limit} hosts are imported", limit = HOSTS_MAX));

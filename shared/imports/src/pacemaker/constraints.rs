@@ -192,7 +192,7 @@ impl<'a> Reader<'a> {
         let xml = self.xml;
         if ["cli-prefer-", "cli-ban-", "cli-standby-"].iter().any(|prefix| xml.text(element, "id").starts_with(prefix))
         {
-            return self.ledger.changed(item, "dropped, because a manual move left it behind");
+            return self.ledger.changed(item, "not imported, because this constraint is left over from a manual move");
         }
         let ends = self.all_ends(element, item);
         if xml.document.child(element, "lifetime").is_some() {
@@ -313,7 +313,10 @@ impl<'a> Reader<'a> {
             let mut members = self.members(set, "action", item);
             let is_sequential = switch(xml.text(set, "sequential")) != Some(false);
             if switch(xml.text(set, "require-all")) == Some(false) && members.len() > 1 {
-                self.ledger.changed(item, "waits for all resources of the set, not only for one");
+                self.ledger.changed(
+                    item,
+                    "the next resource now waits for all resources of the set, not just for one of them",
+                );
             }
             for then in members.iter().take(if is_sequential { 1 } else { usize::MAX }) {
                 pairs.extend(previous.iter().map(|first| (*first, *then)));
@@ -340,7 +343,10 @@ impl<'a> Reader<'a> {
             let is_reversed = matches!(link.bond, Bond::Order { is_symmetrical: false, .. })
                 && self.late_addresses.contains(&(link.base.unit, link.dependent.unit));
             if is_reversed {
-                self.ledger.changed(link.item, "the address starts before the promotion, to stop after the demotion");
+                self.ledger.changed(
+                    link.item,
+                    "the IP address now starts before the promotion, so that it stops after the demotion",
+                );
             }
             !is_reversed
         });
@@ -375,16 +381,18 @@ impl<'a> Reader<'a> {
                 // What stops first starts last.
                 (true, true) => {
                     if !is_symmetrical {
-                        self.ledger.changed(item, "it also orders the starts");
+                        self.ledger.changed(item, "this constraint now sets the start order as well as the stop order");
                     }
                     self.link(item, Bond::Order { is_mandatory, is_symmetrical: true }, &first, &then);
                 }
                 (false, true) if then.verb == "stop" && !is_symmetrical => {
                     self.link(item, Bond::GivesWay { is_mandatory }, &then, &first);
                 }
-                _ if is_mandatory => {
-                    self.refuse(item, then.ends, "an order between a start and a stop is not supported")
-                }
+                _ if is_mandatory => self.refuse(
+                    item,
+                    then.ends,
+                    "a constraint that orders the start of one resource and the stop of another is not supported",
+                ),
                 _ => self.ledger.changed(item, "no effect; this preference has no equivalent"),
             }
         }

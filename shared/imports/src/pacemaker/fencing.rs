@@ -253,7 +253,7 @@ fn report_device(cib: &Cib, device: &Device<'_>, names: &[NodeName], ledger: &mu
         ledger.changed(item, "sbd must run without Pacemaker; set up SBD with ccs --addsbd");
     }
     if switch(cib.property("fencing-enabled")) == Some(false) {
-        ledger.changed(item, "Pacemaker did not use it; now failed nodes are fenced");
+        ledger.changed(item, "fencing was disabled in Pacemaker; this device now fences failed nodes");
     }
     let has_password = device.arguments.keys().any(|name| masking::is_secret(name));
     if has_password && ledger.report.mistakes.iter().all(|mistake| mistake.rule != "passwords") {
@@ -315,7 +315,7 @@ fn levels(
             continue;
         };
         if nodes.is_empty() {
-            ledger.refused(item, "the level applies to no node of the cluster");
+            ledger.refused(item, "this fencing level does not apply to any node of the cluster");
         }
         let is_watchdog = |id: &&str| {
             *id == watchdog::NAME
@@ -337,7 +337,8 @@ fn levels(
                     ledger.translated(item, sentence!("fence method {name}", name));
                     methods.insert(index, method(name, &devices, node));
                 }
-                None => ledger.refused(item, "a device of the level is not translated, or does not fence this node"),
+                None => ledger
+                    .refused(item, "a device in this fencing level could not be imported, or does not fence this node"),
             }
         }
     }

@@ -98,7 +98,7 @@ fn has_effect(cib: &Cib, parts: &[PrimitiveMapping], location: &Location, ledger
     let unit = &cib.units[location.unit];
     let are_all = |mapping: PrimitiveMapping| parts[unit.members.clone()].iter().all(|part| *part == mapping);
     if unit.shape == CloneKind::Bundle || are_all(PrimitiveMapping::Missing) {
-        ledger.refused(location.item, "its resource is not translated");
+        ledger.refused(location.item, "the resource that it refers to could not be imported");
     } else if are_all(PrimitiveMapping::Elsewhere) {
         ledger.changed(location.item, "no effect; fence devices and connectivity targets are used by all nodes");
     } else if location.role == Role::Unpromoted {
@@ -146,7 +146,8 @@ impl Placement {
         self.targets.extend(targets);
         ledger.changed(
             location.item,
-            "the service moves to a node that reaches more targets, but does not stop if there is none",
+            "the service moves to a node that can reach more connectivity targets, but keeps running if there \
+                 is no such node",
         );
     }
 
@@ -169,7 +170,7 @@ fn targets_of(connectivity: &Connectivity, attributes: &[String]) -> Option<Vec<
 fn report_scores(cib: &Cib, location: &Location, scores: &[Option<i64>], ledger: &mut Ledger) {
     let is_replicated = cib.units[location.unit].shape == CloneKind::Promotable && !is_mirror(cib, location.unit);
     if is_replicated && location.role == Role::Promoted && scores.iter().flatten().any(|score| *score < 0) {
-        ledger.changed(location.item, "a node that must not have the primary has no instance either");
+        ledger.changed(location.item, "a node that is not allowed to run the primary does not run a replica either");
     } else if is_replicated && scores.iter().flatten().any(|score| *score > 0) {
         ledger.changed(location.item, "part of the failover domain; the promotion score takes precedence");
     } else {

@@ -205,7 +205,7 @@ impl Plan {
             for item in unit.containers.iter().copied() {
                 match *home {
                     _ if unit.shape == CloneKind::Bundle => ledger.refused(item, "bundles are not supported"),
-                    UnitDestination::Missing => ledger.refused(item, "none of its resources is translated"),
+                    UnitDestination::Missing => ledger.refused(item, "none of its resources could be imported"),
                     UnitDestination::Elsewhere => {
                         ledger.translated(item, "not needed; none of its resources belongs to a service")
                     }

@@ -94,7 +94,8 @@ pub(super) fn node_edits(cib: &Cib, names: &[NodeName], ledger: &mut Ledger) -> 
         ledger.translated(item, sentence!("node {node}", node = name));
         let is_on = |attribute: &str| switch(get(&node.attributes, attribute)) == Some(true);
         if is_on("standby") || is_on("maintenance") {
-            ledger.changed(item, "it will run services; standby and maintenance are not imported");
+            ledger
+                .changed(item, "this node will run services, because its standby or maintenance mode is not imported");
         }
         let names = node.attributes.keys().filter(|name| !matches!(name.as_str(), "standby" | "maintenance"));
         let names = Vec::from_iter(names.take(10).map(|name| short(name))).join(", ");
@@ -124,7 +125,10 @@ pub(super) fn report(cib: &Cib, ledger: &mut Ledger) {
             let others: BTreeSet<&str> = used.map(String::as_str).filter(|name| !is_counted(name)).collect();
             if !others.is_empty() {
                 let names = short(&Vec::from_iter(others).join(", "));
-                ledger.refused(property.item, sentence!("only memory and processors are counted, not {names}", names));
+                ledger.refused(
+                    property.item,
+                    sentence!("only memory and CPUs are used as node capacity, not {names}", names),
+                );
             }
         }
     }
@@ -142,7 +146,7 @@ fn outcome(Property { section, name, value, .. }: &Property) -> (Outcome, &'stat
         ("crm_config", name) => match name {
             "cluster-name" | "symmetric-cluster" | "fencing-action" | "stop-all-resources" => SAME,
             "fencing-enabled" if is_on == Some(false) => {
-                (Outcome::Changed, "services that need fencing fail over only after it")
+                (Outcome::Changed, "services that need fencing fail over only after the failed node has been fenced")
             }
             "fencing-watchdog-timeout" if matches!(value.as_str(), "0" | "0s") => SAME,
             "fencing-watchdog-timeout" => (Outcome::Changed, "rgmanager feeds the watchdog; disable sbd"),
@@ -151,15 +155,20 @@ fn outcome(Property { section, name, value, .. }: &Property) -> (Outcome, &'stat
             "startup-fencing" if is_on == Some(false) => {
                 (Outcome::Changed, "nodes that are missing at startup are fenced")
             }
-            "placement-strategy" if value != "default" => {
-                (Outcome::Changed, "capacity is a limit; running services are not rebalanced")
-            }
+            "placement-strategy" if value != "default" => (
+                Outcome::Changed,
+                "node capacity only limits where services can start; running services are not rebalanced",
+            ),
             "start-failure-is-fatal" if is_on == Some(true) => SAME,
             "fencing-enabled" | "no-quorum-policy" | "maintenance-mode" | "startup-fencing" | "placement-strategy" => {
                 SAME
             }
             "enable-acl" | "shutdown-lock" if is_on == Some(false) => SAME,
-            "priority-fencing-delay" => (Outcome::Changed, "of two equal halves, the one with fewer services waits"),
+            "priority-fencing-delay" => (
+                Outcome::Changed,
+                "if the cluster splits into equal halves, the half with fewer services waits before it fences the \
+                 other",
+            ),
             "node-health-strategy" if value == "none" => SAME,
             _ if INTERNALS.contains(&name) => (Outcome::Changed, "no effect; it tunes the daemons of Pacemaker"),
             _ if RECORDS.contains(&name) => (Outcome::Translated, "not needed; Pacemaker writes this value itself"),

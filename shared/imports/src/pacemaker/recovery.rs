@@ -46,7 +46,12 @@ fn policy(cib: &Cib, primitive: &Primitive, ledger: &mut Ledger) -> Policy {
             _ => (Policy::Restart, false),
         };
         if !is_same {
-            let text = sentence!("on-fail={value} of {name} has no equivalent; the service is recovered", value, name);
+            let text = sentence!(
+                "on-fail={value} on the operation {name} has no equivalent; the normal recovery of the service is \
+                 used instead",
+                value,
+                name
+            );
             ledger.changed(primitive.item, text);
         }
         policy = policy.max(own);
@@ -72,7 +77,10 @@ pub(super) fn of(cib: &Cib, primitives: &[&Primitive], ledger: &mut Ledger) -> R
     let limit = own.iter().filter_map(|(_, threshold)| *threshold).min();
     for (primitive, own) in primitives.iter().zip(own) {
         if own != (strictest, limit) {
-            ledger.changed(primitive.item, "the strictest recovery of the service's resources now applies to it");
+            ledger.changed(
+                primitive.item,
+                "this resource now uses the strictest recovery policy of all resources in its service",
+            );
         }
     }
     let word = match strictest {

@@ -95,7 +95,10 @@ pub(super) fn relate(cib: &Cib, parts: &[PrimitiveMapping], links: &[Link], plan
         }
     }
     for link in links.iter().filter(|link| relations.becomes_symmetrical(link)) {
-        ledger.changed(link.item, "it also orders the stops, because another order of the service does");
+        ledger.changed(
+            link.item,
+            "this constraint now also sets the stop order, because another order constraint of the service does so",
+        );
     }
     for draft in &mut relations.plan.drafts {
         let mut order = std::mem::take(&mut draft.order);
@@ -104,7 +107,13 @@ pub(super) fn relate(cib: &Cib, parts: &[PrimitiveMapping], links: &[Link], plan
         draft.order.retain(|member| matches!(parts[*member], PrimitiveMapping::Resource(_)));
         for member in draft.order.split_off(draft.order.len().min(CHAIN_MAX)) {
             let item = cib.primitives[member].item;
-            ledger.refused(item, sentence!("a service can have at most {limit} resources in a row", limit = CHAIN_MAX));
+            ledger.refused(
+                item,
+                sentence!(
+                    "a service can have at most {limit} resources that start one after the other",
+                    limit = CHAIN_MAX
+                ),
+            );
             draft.gaps.insert(item);
         }
     }
@@ -153,7 +162,7 @@ impl Relations<'_> {
         let (own, other) = match (self.plan.homes[link.dependent.unit], self.plan.homes[link.base.unit]) {
             (UnitDestination::Draft(own), UnitDestination::Draft(other)) => (own, other),
             (UnitDestination::Missing, _) | (_, UnitDestination::Missing) => {
-                return Err("one of its resources is not translated".into());
+                return Err("one of the resources in this constraint could not be imported".into());
             }
             _ => {
                 return Ok((
@@ -185,7 +194,10 @@ impl Relations<'_> {
                     sentence!("{name} leaves a node only after {base} has started there", name, base).into(),
                 ))
             }
-            Bond::GivesWay { .. } => Err("an order between a start and a stop is not supported".into()),
+            Bond::GivesWay { .. } => {
+                Err("a constraint that orders the start of one resource and the stop of another is not supported"
+                    .into())
+            }
             Bond::Order { .. } if own == other => self.order_inside(link, own),
             Bond::Order { is_symmetrical, .. } => self.order_between(link, (own, other), is_symmetrical),
         }
@@ -233,8 +245,8 @@ impl Relations<'_> {
         let base = &base.name;
         let is_always = self.is_mandatory(link);
         let text = match is_always {
-            true => sentence!("{name} never runs on the node of {base}", name, base),
-            false => sentence!("{name} avoids the node of {base} if possible", name, base),
+            true => sentence!("{name} never runs on the same node as {base}", name, base),
+            false => sentence!("{name} runs on a different node than {base} if possible", name, base),
         };
         // The mandatory rules come first.
         let mut same = [true, false].into_iter().flat_map(|always| [(own, other, always), (other, own, always)]);
@@ -291,7 +303,10 @@ impl Relations<'_> {
             ));
         }
         if orders_copies {
-            return Ok((Outcome::Changed, sentence!("only the promotion waits: {order}", order = text).into()));
+            return Ok((
+                Outcome::Changed,
+                sentence!("the order applies only to the promotion, not to the start: {order}", order = text).into(),
+            ));
         }
         Ok((Outcome::Translated, text.into()))
     }

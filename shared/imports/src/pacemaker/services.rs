@@ -231,7 +231,7 @@ impl<'a> Builder<'a> {
         let nodes = draft.placement.scores.iter().flatten().count();
         let is_on = |name: &str| switch(get(&primitive.meta, name)) == Some(true);
         if is_on("allow-migrate") && draft.kind != Kind::Guest {
-            ledger.changed(item, "it stops and starts instead of migrating");
+            ledger.changed(item, "the resource is moved by stopping and starting it, not by live migration");
         }
         if draft.kind == Kind::Guest {
             if !is_on("allow-migrate") {
@@ -252,10 +252,10 @@ impl<'a> Builder<'a> {
         }
         recovery::report_for_copies(self.cib, primitive, ledger);
         if !properties::capacity(self.cib, std::iter::once(&primitive.load)).is_empty() {
-            ledger.changed(item, "the utilization of a clone is not counted");
+            ledger.changed(item, "the utilization values of a clone are ignored");
         }
         if is_on("globally-unique") {
-            ledger.changed(item, "the agent gets no instance number");
+            ledger.changed(item, "no clone instance number is passed to the resource agent");
         }
         if draft.units.len() > 1 {
             ledger.changed(item, "clones that depend on each other share their nodes and restart together");

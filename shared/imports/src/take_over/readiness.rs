@@ -67,7 +67,10 @@ pub fn hand_back_obstacles(then: &Conf, now: &Conf, status: &ClusterStatus) -> V
     }
     let changed = Delta::between(then, now).services;
     for name in changed.iter().filter(|it| !it.tree.start.is_empty() || !it.tree.stop.is_empty()).map(|it| &it.name) {
-        found.push(sentence!("the resources of {name} differ from those of Pacemaker; undo that first", name));
+        found.push(sentence!(
+            "the resources of {name} have changed since the take-over from Pacemaker; undo those changes first",
+            name
+        ));
     }
     for name in status.services.iter().filter(|service| !is_settled(service)).map(|service| &service.name) {
         found.push(sentence!("{name} has failed, or is starting or stopping; wait, or repair it", name));

@@ -40,8 +40,14 @@ impl Row {
         let ours = list(&self.rgmanager);
         let theirs = list(&self.pacemaker);
         Some(
-            sentence!("without {lost}, {service} would run on {ours} instead of {theirs}", lost, service, ours, theirs)
-                .into(),
+            sentence!(
+                "if {lost} failed, {service} would run on {ours}, whereas Pacemaker would run it on {theirs}",
+                lost,
+                service,
+                ours,
+                theirs
+            )
+            .into(),
         )
     }
 }
@@ -73,7 +79,8 @@ impl Review<'_> {
                 let theirs = list(&theirs);
                 let ours = list(&ours);
                 found.push(sentence!(
-                    "Pacemaker has {resource} on {theirs}, but its agent reports it on {ours}",
+                    "Pacemaker reports that {resource} runs on {theirs}, but the resource agent reports that \
+                         it runs on {ours}",
                     resource,
                     theirs,
                     ours
@@ -82,7 +89,7 @@ impl Review<'_> {
                 let theirs = list(&theirs);
                 let planned = list(&planned);
                 found.push(sentence!(
-                    "Pacemaker plans to have {resource} on {planned} instead of {theirs}",
+                    "Pacemaker is about to run {resource} on {planned} instead of {theirs}",
                     resource,
                     planned,
                     theirs
@@ -99,7 +106,7 @@ impl Review<'_> {
         for id in self.pacemaker.now.running.keys() {
             if !self.successors.get(id).is_some_and(|successor| successor.as_ref().is_none_or(is_configured)) {
                 found.push(sentence!(
-                    "{id} is running, but is not translated or cannot be taken over; stop it first",
+                    "{id} is running, but could not be imported or cannot be taken over; stop it first",
                     id
                 ));
             }
@@ -109,15 +116,19 @@ impl Review<'_> {
             let nodes = self.nodes_of(&self.pacemaker.now, service);
             if !service.autostart && !nodes.is_empty() {
                 found.push(sentence!(
-                    "{name} is running, but is unmanaged or partly translated; complete it in a file, and set autostart=1",
+                    "{name} is running, but is unmanaged or was only partly imported; complete the service in \
+                         a configuration file, and set autostart=1",
                     name
                 ));
             } else if forecast.touched.contains(&service.name) {
                 let now = list(&nodes);
                 let then = list(&of(&forecast.placement, service));
                 found.push(sentence!(
-                    "{name} would be started or moved (now on {now}, then on {then}); move it first, or change its rules in a file",
-                    name, now, then
+                    "the take-over would start or move {name} (now on {now}, afterwards on {then}); move it \
+                         first, or change its rules in a configuration file",
+                    name,
+                    now,
+                    then
                 ));
             }
         }
@@ -212,15 +223,15 @@ mod tests {
         let cases: [(Change, &str); 8] = [
             (
                 |_, facts, _, _| facts.running.clear(),
-                "Pacemaker has script:a on n1, but its agent reports it on no node",
+                "Pacemaker reports that script:a runs on n1, but the resource agent reports that it runs on no node",
             ),
             (|_, facts, _, _| drop(facts.uncertain.insert("script:b".into(), "hangs".into())), "unknown: hangs"),
-            (|_, _, it, _| it.planned.running.clear(), "plans to have script:a on no node instead of n1"),
+            (|_, _, it, _| it.planned.running.clear(), "is about to run script:a on no node instead of n1"),
             (|_, _, it, _| it.now.nodes.extend([("n2".into(), false)]), "n2 is offline"),
             (|_, _, it, _| it.now.unsettled.extend(["a".into()]), "a has failed"),
             (|_, _, it, _| drop(it.now.running.insert("hana".into(), BTreeSet::new())), "hana is running, but is not"),
             (|text, _, _, _| *text = text.replace("'web'", "'web' autostart='0'"), "web is running, but is unmanaged"),
-            (|_, _, _, it| it.touched.extend([ServiceName::parse("web")]), "web would be started or moved"),
+            (|_, _, _, it| it.touched.extend([ServiceName::parse("web")]), "would start or move web"),
         ];
         for (change, expected) in cases {
             let found = objections(change);

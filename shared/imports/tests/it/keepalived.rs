@@ -166,7 +166,10 @@ fn harmless_differences_are_reported_and_the_service_starts() {
         let pair = import(FIRST, &SECOND.replace(from, to));
         conf(&pair);
         assert_eq!(not_started(&pair), [""; 0], "{to}");
-        assert!(pair.report.lines_with(Changed).iter().any(|line| line.reason.contains("prefix lengths of")), "{to}");
+        assert!(
+            pair.report.lines_with(Changed).iter().any(|line| line.reason.contains("prefix lengths configured on")),
+            "{to}"
+        );
     }
     let spaced = SECOND.replace("test ! -e", "test  ! -e").replace("no_maintenance", "other_name");
     assert_eq!(conf(&import(FIRST, &spaced)), conf(&import(FIRST, SECOND)));

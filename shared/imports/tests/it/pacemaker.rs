@@ -341,8 +341,8 @@ fn unused_parameters_of_a_stonith_plugin_are_reported() {
 fn constraints_with_another_effect_are_reported_as_changed() {
     let order = |id: &str, first: &str, rest: &str| format!("<rsc_order id='{id}' first='{first}' then='c' {rest}/>");
     for (constraints, reason) in [
-        (order("x", "a", "first-action='stop' then-action='stop' symmetrical='false'"), "also orders the starts"),
-        (order("x", "a", "symmetrical='false'") + &order("y", "b", ""), "also orders the stops"),
+        (order("x", "a", "first-action='stop' then-action='stop' symmetrical='false'"), "sets the start order as well"),
+        (order("x", "a", "symmetrical='false'") + &order("y", "b", ""), "also sets the stop order"),
         ("<rsc_location id='x' rsc='a' node='n1' score='-10'/>".to_owned(), "negative score is excluded"),
     ] {
         let changed = small(&constraints).report.lines_with(Changed).iter().any(|line| line.reason.contains(reason));
@@ -375,9 +375,9 @@ fn values_that_are_dropped_are_named() {
         ("primitive vm", "can be migrated"),
         ("primitive vm", "no effect: autoset_utilization_cpu"),
         ("primitive gw", "no effect: dampen"),
-        ("primitive gw", "it was stopped"),
+        ("primitive gw", "was stopped in Pacemaker"),
         ("primitive gw", "hosts are imported"),
-        ("primitive copy", "utilization of a clone"),
+        ("primitive copy", "utilization values of a clone"),
     ] {
         assert_line(&import, line, Changed, reason);
     }
@@ -492,7 +492,7 @@ fn parameter_that_a_known_agent_cannot_read_is_left_out_and_its_resource_stays()
     let address = primitive("vip", "IPaddr2", &[("ip", "192.0.2.80"), ("migration-threshold", "2")]);
     let import = import(&small_with(&address, ""));
     assert_values(&import, &[("rm/service/ip", "address", &["192.0.2.80"])]);
-    assert_line(&import, "primitive vip", Changed, "cannot read such a name: migration-threshold");
+    assert_line(&import, "primitive vip", Changed, "cannot read their names: migration-threshold");
     assert_whole(&import);
 }
 

@@ -30,7 +30,7 @@ pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, p
 fn unfinished_restore(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
     database.copies.iter().find(|copy| copy.figures.has_unfinished_restore && database.primary.is_none())?;
     let name = service.name.bare();
-    let advice = sentence!("If its task has ended, repeat the restore, or start the database.")
+    let advice = sentence!("If the restore task is no longer running, repeat the restore or start the database.")
         .with_command(sentence!("To start it, run:"), format!("clusvcadm -e {name}"));
     Some(
         problem(service, "restore", sentence!("{name} is stopped for a restore that is not finished", name))
@@ -44,11 +44,17 @@ fn standby(service: &ServiceStatus, copy: &CopyStatus) -> Option<Problem> {
     let node = &copy.node;
     let report = copy.figures.backup.as_ref().filter(|_| copy.role == CopyRole::Streaming)?;
     let failure = report.archive_failure.as_ref()?;
-    let problem =
-        problem(service, node.as_str(), sentence!("{node} could not continue the backups of {name}", node, name))
-            .cause(&failure.why)
-            .since(failure.at)
-            .advice(sentence!("Give it pgBackRest and the same access to the repository as the primary."));
+    let problem = problem(
+        service,
+        node.as_str(),
+        sentence!("{node} would not be able to continue the backups of {name} after a failover", node, name),
+    )
+    .cause(&failure.why)
+    .since(failure.at)
+    .advice(sentence!(
+        "Install pgBackRest on this node, and give it the same access to the backup repository as the \
+                 primary."
+    ));
     Some(Problem { nodes: vec![node.clone()], ..problem })
 }
 
@@ -56,7 +62,7 @@ fn archive(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> O
     let name = service.name.bare();
     Some(match &backup.archive_failure {
         Some(failure) => problem(service, "archive", sentence!("The WAL of {name} is not being archived", name))
-            .consequence(sentence!("New commits of {name} cannot be restored", name))
+            .consequence(sentence!("New transactions in {name} cannot be restored from the backups", name))
             .cause(&failure.why)
             .since(failure.at)
             .next(match backup.room_minutes.map(state_text::minutes) {
@@ -69,8 +75,14 @@ fn archive(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> O
             )
             .remedies([Remedy::EditBackups { service: service.name.clone() }]),
         None if backup.has_hole => problem(service, "hole", sentence!("The WAL archive of {name} has a gap", name))
-            .cause(sentence!("these times can be restored: {periods}", periods = state_text::periods(&backup.periods)))
-            .next(sentence!("A new backup starts automatically. Times after its end can be restored again."))
+            .cause(sentence!(
+                "the database can be restored to any time in these periods: {periods}",
+                periods = state_text::periods(&backup.periods)
+            ))
+            .next(sentence!(
+                "A new backup starts automatically. You will be able to restore to any time after that backup \
+                 finishes."
+            ))
             .remedies([Remedy::BackUp { service: service.name.clone() }]),
         None => return None,
     })

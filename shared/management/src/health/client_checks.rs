@@ -14,8 +14,10 @@ pub(super) fn problems(status: &ClusterStatus) -> impl Iterator<Item = Problem> 
 fn unsent(service: &ServiceStatus) -> Option<Problem> {
     let cause = service.checks.iter().find_map(|check| check.unsent.clone())?;
     let summary = sentence!("A node cannot run a client check of {name}", name = service.name.bare());
-    let advice = sentence!("Install the program of the check on every node.")
-        .with_command(sentence!("To copy its password from a node that has it, run:"), "ccs -h NODE --sync");
+    let advice = sentence!("Install the program that the client check runs on every node.").with_command(
+        sentence!("To copy the password of the client check from a node that has it, run:"),
+        "ccs -h NODE --sync",
+    );
     Some(Problem {
         services: vec![service.name.clone()],
         cause: Some(cause),

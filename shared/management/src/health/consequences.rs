@@ -24,7 +24,7 @@ pub(super) fn of_alarm(node: &NodeName, alarm: &Alarm) -> Option<Sentence> {
         AlarmKind::Folder => sentence!("Writes of {name} can fail or get lost", name = service?),
         AlarmKind::CorosyncStateUnwritable => sentence!("{node} can drop out of the cluster", node),
         AlarmKind::FilesUnwritable => sentence!("{node} loses changes when it restarts", node),
-        AlarmKind::ReleaseTooOld => sentence!("{node} cannot follow the configuration", node),
+        AlarmKind::ReleaseTooOld => sentence!("{node} cannot apply the cluster configuration", node),
         AlarmKind::LinkDown => sentence!("Another network failure can cut off {node}", node),
         AlarmKind::ChangeWaits => sentence!("A configuration change is not active yet"),
         AlarmKind::ConfConflict => sentence!("The configuration changes made on {node} are not in use", node),

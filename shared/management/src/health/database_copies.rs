@@ -47,11 +47,13 @@ impl CopyContext<'_> {
             sentence!("The instance of {name} on {node} was promoted or changed outside of the cluster", name, node);
         let problem = self.problem("stray", summary);
         if figures.is_stray {
-            let next =
-                sentence!("This replica is not promoted. The primary sends a new one, and the old folder is kept.");
+            let next = sentence!(
+                "The cluster will not promote this replica. It copies the data from the primary again, and \
+                     keeps the old data folder."
+            );
             return Some(
                 problem.next(next).advice(
-                    sentence!("Switch the primary only by moving the service.")
+                    sentence!("To change which node is the primary, always move the service.")
                         .with_command(sentence!("Run:"), format!("clusvcadm -r {name} -m NODE")),
                 ),
             );
@@ -70,11 +72,14 @@ impl CopyContext<'_> {
         let node = &self.copy.node;
         let figures = &self.copy.figures;
         let problem = match &figures.write_error {
-            Some(why) if self.database.primary.as_ref() == Some(node) => self
-                .problem("disk", sentence!("{name} cannot write on {node}", name, node))
-                .error()
-                .cause(why)
-                .next(sentence!("The primary moves as soon as a replica has room and every commit.")),
+            Some(why) if self.database.primary.as_ref() == Some(node) => {
+                self.problem("disk", sentence!("{name} cannot write on {node}", name, node)).error().cause(why).next(
+                    sentence!(
+                        "The cluster switches the primary to a replica as soon as one has enough disk space and all \
+                     committed transactions."
+                    ),
+                )
+            }
             Some(why) => {
                 self.problem("disk", sentence!("The instance of {name} on {node} cannot write", name, node)).cause(why)
             }
@@ -107,7 +112,7 @@ impl CopyContext<'_> {
         let unused = used.into_iter().filter(|it| figures.uses.as_ref().is_some_and(|own| !own.contains(*it)));
         let missing: Vec<&str> = figures.lacks.iter().chain(unused).map(String::as_str).collect();
         let advice = match figures.has_other_collation {
-            true => sentence!("Give all nodes the same release of the distribution.").with_command(
+            true => sentence!("Install the same release of the Linux distribution on all nodes.").with_command(
                 sentence!("Then rebuild the indexes on the node of the primary:"),
                 format!("ricci reindex {name}"),
             ),
@@ -135,7 +140,7 @@ impl CopyContext<'_> {
         };
         let values = shown.into_iter().map(word).collect::<Vec<_>>().join(" ");
         let advice = match is_unsafe {
-            true => sentence!("Commits can be lost with this value.")
+            true => sentence!("With this value, committed transactions can be lost.")
                 .with_command(sentence!("Undo it on {node}:", node), undo),
             false => sentence!("Undo each change, or use these values on all instances.")
                 .with_command(sentence!("Undo it on {node}:", node), undo)

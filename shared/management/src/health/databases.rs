@@ -44,8 +44,8 @@ fn advise_without_data(service: &ServiceStatus, database: &DatabaseStatus, probl
         && database.copies.iter().all(|copy| copy.role == CopyRole::Empty);
     if let Some(problem) = problems.iter_mut().find(|problem| has_no_data && is_outage(service, problem)) {
         let advice = sentence!(
-            "No instance has data: check that its disk is mounted, or restore a backup. To begin anew, remove the \
-                database and add it again."
+            "No database instance has any data: check that the data disks are mounted, or restore a backup. \
+                 To start over, remove the database and add it again."
         );
         problem.advice = Some(advice.into());
     }
@@ -104,7 +104,8 @@ fn advice_without_data(name: &str, database: &DatabaseStatus) -> Sentence {
     let other = nodes_with_other_data(database);
     let search = if !other.is_empty() {
         sentence!(
-            "There is other data on {nodes}. To continue with it, set source in cluster.conf to its node.",
+            "Different data was found on {nodes}. To use that data, set the source attribute in cluster.conf \
+                 to the node that has it.",
             nodes = super::problem::list(&other)
         )
         .with_command(sentence!("Then run:"), format!("clusvcadm --accept-loss {name}"))
@@ -126,9 +127,12 @@ fn advice_without_data(name: &str, database: &DatabaseStatus) -> Sentence {
                 sentence!("If the data is lost, restore a backup:"),
                 format!("ccs --restoredatabase {name} time=latest"),
             )
-            .with_command(sentence!("Or start without data:"), start_empty)
+            .with_command(sentence!("Or start with an empty database:"), start_empty)
     } else {
-        search.with_command(sentence!("If the data is lost, start without it, then load your backup:"), start_empty)
+        search.with_command(
+            sentence!("If the data is lost, start with an empty database, then load your backup:"),
+            start_empty,
+        )
     }
 }
 
@@ -145,13 +149,16 @@ pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database:
     let lose_commits = sentence!("To continue now and possibly lose commits:");
     let (advice, purpose) = if database.has_lost_roles() {
         (
-            sentence!("The saved roles of the instances are lost. Set source in cluster.conf to the last primary."),
-            sentence!("Then continue with its data:"),
+            sentence!(
+                "The record of which instance was the primary is lost. Set the source attribute in cluster.conf \
+                 to the node that was last the primary."
+            ),
+            sentence!("Then continue with the data of that node:"),
         )
     } else if database.awaits_first_start() {
         (
             sentence!("Bring {nodes} back, and the database starts by itself.", nodes = super::problem::list(nodes)),
-            sentence!("To start it now, and lose any data that exists only there:"),
+            sentence!("To start the database now, and lose any data that exists only on the offline nodes:"),
         )
     } else if let [node] = away.as_slice()
         && status.node(node).is_some_and(|it| !it.online)
@@ -177,11 +184,17 @@ fn unprotected(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Pro
     let node = database.primary.as_ref()?;
     let problem = |summary| Problem::new(ProblemKind::Replication, service.name.as_str(), summary);
     let problem = match database.protection {
-        Protection::Alone => problem(sentence!("New commits of {name} are only on {node}", name, node))
-            .next(sentence!("If {node} fails before a replica has caught up, {name} waits for it.", node, name)),
-        Protection::CommitsWait => problem(sentence!("{name} cannot commit: no replica confirms", name))
-            .error()
-            .next(sentence!("Commits continue as soon as a replica has caught up.")),
+        Protection::Alone => problem(sentence!("New transactions in {name} are stored only on {node}", name, node))
+            .next(sentence!(
+                "If {node} fails before a replica has caught up, {name} stays down until that node returns.",
+                node,
+                name
+            )),
+        Protection::CommitsWait => {
+            problem(sentence!("{name} cannot commit transactions, because no replica is confirming them", name))
+                .error()
+                .next(sentence!("Commits continue as soon as a replica has caught up."))
+        }
         Protection::TwoNodes | Protection::Asynchronous | Protection::NoPrimary => return None,
     };
     let others = || database.copies.iter().filter(|copy| copy.node != *node);
@@ -233,7 +246,8 @@ fn replaced_program(service: &ServiceStatus, database: &DatabaseStatus) -> Optio
     let name = service.name.bare();
     let all: Vec<_> = outdated().map(|(node, _)| node.clone()).collect();
     let nodes = super::problem::list(&all);
-    let summary = sentence!("{name} still runs the previous program on {nodes}", name, nodes);
+    let summary =
+        sentence!("{name} is still running the previous version of its server program on {nodes}", name, nodes);
     let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{}/program", service.name), summary)
         .cause(sentence!("{program} was replaced after the server started", program))
         .advice(
@@ -250,23 +264,29 @@ fn unusable(service: &ServiceStatus, database: &DatabaseStatus, copy: &CopyStatu
     let full_name = service.name.clone();
     let problem = |summary| Problem::new(ProblemKind::ServiceDegraded, &format!("{}/{node}", service.name), summary);
     let rebuild = sentence!("Remove the cause; the node retries by itself.")
-        .with_command(sentence!("For a new replica:"), format!("clusvcadm --rebuild {name} -m {node}"));
+        .with_command(sentence!("To rebuild the replica, run:"), format!("clusvcadm --rebuild {name} -m {node}"));
     let primary = database.primary.as_ref().and_then(|primary| database.copy(primary));
     let is_in_service = !matches!(copy.role, CopyRole::Stopped | CopyRole::Offline | CopyRole::Starting);
     let problem = match copy.role {
-        _ if is_in_service && primary.is_some_and(|it| copy.figures.is_older_than(&it.figures)) => {
-            problem(sentence!("The server of {name} on {node} is too old to follow the primary", name, node))
-                .advice(sentence!("Its data is kept. Put {node} in standby, and upgrade it.", node))
-        }
+        _ if is_in_service && primary.is_some_and(|it| copy.figures.is_older_than(&it.figures)) => problem(sentence!(
+            "The server version of {name} on {node} is too old to replicate from the primary",
+            name,
+            node
+        ))
+        .advice(sentence!("Its data is kept. Put {node} in standby, and upgrade it.", node)),
         CopyRole::Failed => problem(sentence!("The instance of {name} on {node} has failed", name, node))
             .advice(rebuild)
             .remedies([Remedy::RebuildCopy { service: full_name, node: node.clone() }]),
-        CopyRole::NeedsDiscard => problem(sentence!("{node} has data that {name} does not have", node, name))
-            .advice(
-                sentence!("Save what you need of it, then discard it.")
-                    .with_command(sentence!("Run:"), format!("clusvcadm --discard {name} -m {node}")),
-            )
-            .remedies([Remedy::DiscardData { service: full_name, node: node.clone() }]),
+        CopyRole::NeedsDiscard => problem(sentence!(
+            "The instance on {node} contains data that is not in the current database {name}",
+            node,
+            name
+        ))
+        .advice(
+            sentence!("Save any of this data that you need, then discard it.")
+                .with_command(sentence!("Run:"), format!("clusvcadm --discard {name} -m {node}")),
+        )
+        .remedies([Remedy::DiscardData { service: full_name, node: node.clone() }]),
         _ if copy.figures.obstacle.is_none() => return None,
         _ if database.primary.is_some() => {
             problem(sentence!("The instance of {name} on {node} is not ready", name, node))

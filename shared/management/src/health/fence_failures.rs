@@ -29,13 +29,13 @@ pub(super) fn explain(run: &FenceDeviceRun, address: Option<&String>) -> AgentFa
             device
         )
     } else if has(&["waiting to power"]) {
-        sentence!("{device} did not switch the node in time.", device)
+        sentence!("{device} did not switch the power of the node before the timeout.", device)
     } else if has(&SILENT) {
         sentence!("{device} does not answer.", device)
     } else if login == Some(LoginFailure::Rejected) {
         sentence!("{device} rejects the login.", device)
     } else if has(&["plug status"]) {
-        sentence!("{device} does not report the outlet of the node.", device)
+        sentence!("{device} does not report the state of the node's power outlet.", device)
     } else {
         sentence!("The fence agent of {device} failed.", device)
     };

@@ -16,7 +16,7 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
             let advice = match (command, &remedy) {
                 (None, _) => advice,
                 (Some(command), Some(Remedy::UpdateApplication { .. })) => {
-                    sentence!("Give every node the same images.").with_command(advice, command)
+                    sentence!("Make sure that every node has the same container images.").with_command(advice, command)
                 }
                 (Some(command), _) => Alarm::remedy_with(advice, command),
             };
@@ -57,7 +57,7 @@ fn unprotected(service: &ServiceStatus, folder: &FolderStatus) -> Option<Problem
     let problem = Problem::new(ProblemKind::Replication, &format!("{}/{name}", service.name), summary)
         .cause(Text::clauses(states.map(Text::from)))
         .next(sentence!(
-            "If {node} fails before a replica has caught up, {name} waits for it.",
+            "If {node} fails before a replica has caught up, {name} stays down until that node returns.",
             node,
             name = service.name.bare()
         ))

@@ -143,7 +143,7 @@ fn untested_methods(status: Option<&ClusterStatus>, untested: Vec<NodeName>, ope
     let methods = BTreeSet::from_iter(open.iter().map(|one| one.method.as_str()));
     let recovered = Vec::from_iter(open.iter().filter_map(|UnprovenMethod { node, method, failed_at }| {
         let text = sentence!(
-            "Fence method {method} failed at the last fencing of {node}, and its device answers again",
+            "Fence method {method} failed when {node} was last fenced, but its fence device is responding again",
             method,
             node
         );
@@ -236,7 +236,7 @@ fn unpaired(all: &[NodeName]) -> Option<Problem> {
     let first = all.first()?;
     let nodes = list(all);
     let problem = Problem::new(ProblemKind::Ricci, "unpaired", sentence!("luci is not paired with {nodes}", nodes))
-        .next(sentence!("If the paired nodes fail, luci loses the cluster until one of them is back."))
+        .next(sentence!("If the paired nodes fail, luci cannot reach the cluster until one of them is back."))
         .advice(sentence!("Pair each node on its page."))
         .remedies([Remedy::Pair { node: first.clone() }]);
     Some(Problem { nodes: all.to_vec(), ..problem })

@@ -76,8 +76,14 @@ fn membership(node: &NodeStatus, status: &ClusterStatus, riccis: &[Ricci<'_>], r
             join => {
                 let summary = sentence!("The cluster software is not running on {name}", name);
                 let advice = match node.last_fenced.as_ref().is_some_and(|fenced| fenced.witnessed_reboot.is_none()) {
-                    true => sentence!("{name} is up again. Join it if it has not joined after its boot.", name),
-                    false => sentence!("Join {name}, so that it can take over services.", name),
+                    true => sentence!(
+                        "{name} is up again. If it has not joined the cluster after booting, start its cluster \
+                         software.",
+                        name
+                    ),
+                    false => {
+                        sentence!("Start the cluster software on {name}, so that it can take over services.", name)
+                    }
                 };
                 let advice = advice.with_command(sentence!("Run on {host}:", host = name), "systemctl start rgmanager");
                 Problem::of_node(ProblemKind::NodeAbsent, name, summary).advice(advice).remedies(join)
@@ -199,7 +205,9 @@ fn quorum_device(status: &ClusterStatus) -> Option<Problem> {
         let summary = sentence!("Only {votes} of {expected} votes although all nodes are online", votes, expected);
         let mut own = status.nodes.iter().filter(|node| node.local).flat_map(|node| &node.alarms);
         let advice = match own.any(|alarm| alarm.kind == AlarmKind::LinkDown) {
-            true => sentence!("Repair the cluster link that is down first. The witness may be behind it."),
+            true => sentence!(
+                "First repair the cluster link that is down. The witness may be reachable only over that link."
+            ),
             false => sentence!("Check the quorum device: corosync-qdevice on the nodes, and the host of qnetd."),
         };
         Problem::new(ProblemKind::QuorumDevice, "", summary)
@@ -275,11 +283,17 @@ fn ricci(node: &NodeName, riccis: &[Ricci<'_>]) -> Option<Problem> {
             sentence!("If {node} is up, restart its ricci.", node)
                 .with_command(sentence!("Run on {host}:", host = node), "systemctl restart ricci"),
         ),
-        UnreachableCause::Unreachable => problem(sentence!("luci cannot reach {node}", node))
-            .next(next)
-            .advice(sentence!("If {node} stays in the cluster, check the network between luci and its ricci.", node)),
+        UnreachableCause::Unreachable => {
+            problem(sentence!("luci cannot reach {node}", node)).next(next).advice(sentence!(
+                "If {node} remains a cluster member, check the network between luci and ricci on that node.",
+                node
+            ))
+        }
         UnreachableCause::Unpaired => problem(sentence!("{node} is no longer paired with luci", node))
-            .advice(sentence!("Compare the fingerprint when you pair {node}. Its services keep running.", node))
+            .advice(sentence!(
+                "Pair {node} again, and verify its certificate fingerprint when you do. Its services keep running.",
+                node
+            ))
             .remedies([Remedy::Pair { node: node.clone() }]),
     };
     let consequence = sentence!("luci cannot manage {node}", node);

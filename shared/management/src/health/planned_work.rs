@@ -80,7 +80,11 @@ impl TaskActivity {
         status.services.iter().filter(|it| it.database.is_some() || !it.folders.is_empty()).find_map(|service| {
             let name = service.name.bare();
             let kinds = [
-                (WorkKind::Creation, titles::creation(name, cluster), sentence!("making the replicas of {name}", name)),
+                (
+                    WorkKind::Creation,
+                    titles::creation(name, cluster),
+                    sentence!("creating the replicas of {name}", name),
+                ),
                 (
                     WorkKind::Copies,
                     titles::backup_setup(name, cluster),
@@ -189,10 +193,10 @@ pub(super) fn abandoned(status: &ClusterStatus) -> impl Iterator<Item = Problem>
         };
         let next = match task.is_of_ccs() {
             true => sentence!("The task does not continue by itself.").with_command(
-                sentence!("To continue it, run on a node that it does not reboot:"),
+                sentence!("To continue the task, run this on a node that the task does not reboot:"),
                 format!("ccs -h {host} --retry {id}"),
             ),
-            false => sentence!("luci continues the task when it runs again."),
+            false => sentence!("The task continues when luci is running again."),
         };
         let cause = sentence!("{title}, started by {origin}", title = task.title, origin = task.origin);
         Some(problem.cause(cause).next(next))

@@ -31,7 +31,9 @@ fn obstacle(status: Option<&ClusterStatus>, nodes: &[ReportedNode<'_>]) -> Optio
         return Some(sentence!("{node} is online, but its ricci does not respond", node));
     }
     if status.protocol.is_some() && !status.supports(Feature::ClusterStop) {
-        return Some(sentence!("a member runs an older release; upgrade all nodes, and reload rgmanager on each"));
+        return Some(sentence!(
+            "a node runs an older release of the cluster software; upgrade all nodes, and reload rgmanager on each"
+        ));
     }
     status.services.iter().find_map(blocks_leave)
 }

@@ -63,7 +63,8 @@ fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Prerequ
         (FolderState::Outdated, FolderProtection::Alone(other)) => {
             let is_explained = folder.copies.iter().any(|it| it.report.state == FolderState::Disconnected);
             let advice = sentence!(
-                "It catches up as soon as it reaches {other}. Check the network, and the firewall for TCP port 7788 and up.",
+                "The replica catches up as soon as it can reach {other}. Check the network, and that the \
+                     firewall allows TCP ports 7788 and up.",
                 other
             );
             (!is_explained).then(|| ("folder-outdated", outdated(), advice, None))?
@@ -80,7 +81,7 @@ fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Prerequ
         (FolderState::Absent, _) => (
             "folder-absent",
             sentence!("{node} has no DRBD resource {name}", node, name),
-            sentence!("Copy /etc/drbd.d from the other node, and give the resource a disk."),
+            sentence!("Copy /etc/drbd.d from the other node, and provide a disk for the DRBD resource."),
             None,
         ),
         _ => return None,
@@ -105,7 +106,7 @@ fn of_fault<'a>(
     let (code, summary, advice, command) = match fault {
         ApplicationFault::NoDocker => (
             "docker-missing",
-            sentence!("{node} has no Docker with Compose 2", node),
+            sentence!("Docker with Compose version 2 is not available on {node}", node),
             sentence!("Install it as on the other nodes."),
             None,
         ),

@@ -165,7 +165,9 @@ fn write_refusal(service: &ServiceStatus) -> Option<Text> {
     let figures = &database.copy(database.primary.as_ref()?)?.figures;
     match figures.write_error.as_ref().or(figures.write_refusal.as_ref()) {
         Some(why) => Some(why.into()),
-        None if database.protection == Protection::CommitsWait => Some(sentence!("no replica confirms commits").into()),
+        None if database.protection == Protection::CommitsWait => {
+            Some(sentence!("no replica is confirming committed transactions").into())
+        }
         None => None,
     }
 }

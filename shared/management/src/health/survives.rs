@@ -17,7 +17,9 @@ use crate::health::prerequisites::lacks;
 pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> ReadinessAnswer {
     let unknown = |why: Sentence| ReadinessStatus::Unknown.because(why, None);
     let (Some(cluster), Some(evidence)) = (&status.evidence, &service.evidence) else {
-        return unknown(sentence!("the release on the reporting node does not check failover nodes"));
+        return unknown(sentence!(
+            "the node that reports the status runs an older release, which does not check failover nodes"
+        ));
     };
     // It runs while a node is lost, and nothing is predicted meanwhile.
     let is_only_member = |owner: &NodeName| status.nodes.iter().all(|it| it.name == *owner || !it.online);
@@ -111,7 +113,7 @@ fn last_run(service: &ServiceStatus, NodeTrial { node, served, .. }: &NodeTrial)
     let text = match served {
         Some(served) if served.had_clients => sentence!("it has served clients on {node}", node),
         Some(_) => sentence!("it has run on {node}, without a client check", node),
-        None => sentence!("{node} has no record of ever running it", node),
+        None => sentence!("{node} has no record of ever running this service", node),
     };
     let command = format!(
         "ccs -h {} --rehearse {}",

@@ -120,10 +120,14 @@ fn messages_of_fence_agents_are_explained() {
     const NO_PLUG: &str = "Failed: Unable to obtain correct plug status or plug is not available";
     for (agent, output, meaning) in [
         ("fence_ipmilan", NO_PLUG, "does not answer, or rejects the login."),
-        ("fence_apc", NO_PLUG, "does not report the outlet of the node."),
+        ("fence_apc", NO_PLUG, "does not report the state of the node's power outlet."),
         ("fence_apc", "ERROR: Unable to connect/login to fencing device", "does not answer, or rejects the login."),
         ("fence_apc", "ERROR: Connection timed out", "does not answer."),
-        ("fence_apc", "Failed: Timed out waiting to power OFF", "did not switch the node in time."),
+        (
+            "fence_apc",
+            "Failed: Timed out waiting to power OFF",
+            "did not switch the power of the node before the timeout.",
+        ),
         ("fence_redfish", "ERROR: 401 Unauthorized", "rejects the login."),
     ] {
         let (device, agent, output) = ("pdu".into(), agent.into(), output.into());
@@ -208,7 +212,7 @@ fn advice_for_a_waiting_database_fits_its_nodes() {
         ("first-start", 0, "absent", "empty", true, "Bring node2 back, and the database starts by itself."),
         ("newer-record", 0, "member", "empty", true, "If the database has run on node2,"),
         ("newer-record", 1, "member", "waiting", true, "The database waits for your decision. To continue now"),
-        ("missing-copies", 1, "member", "empty", false, "No instance has data"),
+        ("missing-copies", 1, "member", "empty", false, "No database instance has any data"),
     ] {
         let why = json!({ "cause": cause, "nodes": ["node2"] });
         let copies = [model::status::CopyStatus {
@@ -455,7 +459,7 @@ fn confirmed_node_keeps_the_time_of_its_failure_and_its_board_is_untested_once_i
     assert_eq!(
         evaluate(&back, &[], &records).problems[0].cause.as_deref().unwrap(),
         "Fence method watchdog is untested on node1, node3. \
-         Fence method power failed at the last fencing of node3, and its device answers again"
+         Fence method power failed when node3 was last fenced, but its fence device is responding again"
     );
 }
 
@@ -488,7 +492,7 @@ fn program_of_a_task_does_not_depend_on_the_name_of_its_user() {
 
 #[test]
 fn mark_of_a_task_explains_only_what_that_task_causes() {
-    let (alone, absent) = ("New commits of db are only on node1", "node3 is not in the cluster");
+    let (alone, absent) = ("New transactions in db are stored only on node1", "node3 is not in the cluster");
     for (title, node, planned) in [
         ("Creating the service db in alpha", None, &[alone][..]),
         ("Setting up backups of db in alpha", None, &[alone]),
@@ -554,7 +558,7 @@ fn advice_for_lost_data_names_the_commands_that_fit() {
         ("postgresql", "empty", 0, "If a rebuild of the cluster has not finished, repeat `ccs --rebuildcluster`", true),
         ("redis", "empty", 0, "Check that the disks", false),
         ("postgresql", "offline", 0, "Bring node2 back.", true),
-        ("mariadb", "waiting", 0, "There is other data on node2.", false),
+        ("mariadb", "waiting", 0, "Different data was found on node2.", false),
     ] {
         let why = json!({ "cause": "missing-copies", "nodes": ["node2"], "has_no_data": true });
         let copies = [model::status::CopyStatus {
@@ -704,7 +708,7 @@ fn new_database_is_planned_work_until_its_first_start_fails() {
         let work = TaskActivity::of_marks(&status).unwrap();
         let health = evaluate(&status, &[], &Records::default()).during(&work);
         assert_eq!(summaries(&health), [expected]);
-        assert_eq!(health.headline == "New database: making the replicas of db", expected.0 == Severity::Warning);
+        assert_eq!(health.headline == "New database: creating the replicas of db", expected.0 == Severity::Warning);
     }
 }
 

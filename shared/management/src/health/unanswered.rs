@@ -137,9 +137,9 @@ fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
         sentence!("{name} is enabled but not available", name),
     );
     let advice = match &service.owner {
-        Some(node) => sentence!("Find out what it waits for.")
+        Some(node) => sentence!("Find out what the service is waiting for.")
             .with_command(sentence!("Run on {host}:", host = node), "clustat -l; systemctl list-jobs"),
-        None => sentence!("Start it, or disable it if it is meant to stay down.")
+        None => sentence!("Start the service, or disable it if it should stay stopped.")
             .with_command(sentence!("To find the cause, run:"), format!("clustat --diagnose {word}")),
     };
     let start = (service.state == ServiceState::Stopped).then(|| Remedy::Start { service: service.name.clone() });
@@ -303,7 +303,7 @@ fn weak_point(status: &ClusterStatus, subject: &str, point: WeakPoint) -> Proble
     let (advice, remedy) = match (&point.cause, status.nodes.iter().find(|node| node.standby)) {
         (WeakPointCause::NoOtherNode { .. }, Some(idle)) => {
             let advice = sentence!("{node} is in standby.", node = idle.name)
-                .with_command(sentence!("To end that, run:"), format!("clusvcadm --unstandby {}", idle.name));
+                .with_command(sentence!("To end standby mode, run:"), format!("clusvcadm --unstandby {}", idle.name));
             (advice, Some(Remedy::EndStandby { node: idle.name.clone() }))
         }
         (WeakPointCause::Blocked { reason: Reason::Frozen }, _) => {
@@ -345,12 +345,15 @@ fn untested_backups(service: &ServiceStatus, known: &[Problem]) -> Option<Proble
     let summary = sentence!("No restore of {name} has been tested", name);
     let problem = Problem::new(ProblemKind::NoEvidence, &format!("{}/restore", service.name), summary);
     let problem = match backup.tests_weekly {
-        Some(_) => problem.next(sentence!("A replica tests a restore after the first backup.")),
+        Some(_) => problem.next(sentence!("After the first backup, a test restore runs automatically on a replica.")),
         None => problem
-            .advice(sentence!("Turn on weekly test restores, or decline them.").with_command(
-                sentence!("Run this, or the same with test=off:"),
-                format!("ccs -h {node} --setbackup {name} test=weekly"),
-            ))
+            .advice(
+                sentence!("Turn on weekly test restores, or turn them off explicitly if you do not want them.")
+                    .with_command(
+                        sentence!("Run this command (with test=off if you do not want test restores):"),
+                        format!("ccs -h {node} --setbackup {name} test=weekly"),
+                    ),
+            )
             .remedies([Remedy::EditBackups { service: service.name.clone() }]),
     };
     Some(Problem { services: vec![service.name.clone()], ..problem })

@@ -57,7 +57,10 @@ pub(super) fn lost_node(usual: Problem, node: &NodeStatus, fencing: &FencingStat
     }
     if !answering.is_empty() {
         return problem
-            .next(sentence!("Its services stay there, and move as soon as {name} stops answering.", name))
+            .next(sentence!(
+                "The services stay on {name} for now, and move as soon as that node stops responding on the network.",
+                name
+            ))
             .advice(sentence!("Repair the network between the nodes. If {name} hangs, power it off.", name));
     }
     match own().find_map(unknown_owner) {
@@ -106,10 +109,18 @@ fn summary(node: &NodeStatus, answering: &[&ServiceStatus], status: &ClusterStat
             sentence!("rgmanager on {name} is not running; its services are not checked", name)
         }
         ([only], _) => {
-            sentence!("{name} is cut off, but still answers for {service}", name, service = only.name.bare())
+            sentence!(
+                "{name} has lost contact with the cluster, but still responds at the IP address of {service}",
+                name,
+                service = only.name.bare()
+            )
         }
         ([_, ..], _) => {
-            sentence!("{name} is cut off, but still answers for {count} services", name, count = answering.len())
+            sentence!(
+                "{name} has lost contact with the cluster, but still responds at the IP addresses of {count} services",
+                name,
+                count = answering.len()
+            )
         }
         ([], []) => sentence!("{name} stopped responding", name),
         ([], [only]) => {
@@ -264,7 +275,13 @@ mod tests {
     #[test]
     fn service_on_a_cut_off_owner_is_not_down() {
         let (status, health) = judge(lost(&reason("node1", "still-answers")));
-        assert_eq!(summaries(&health), [(Severity::Warning, "node1 is cut off, but still answers for web")]);
+        assert_eq!(
+            summaries(&health),
+            [(
+                Severity::Warning,
+                "node1 has lost contact with the cluster, but still responds at the IP address of web"
+            )]
+        );
         assert!(!is_down(&status.services[0]) && health.problems[0].remedies.is_empty());
         assert_eq!(health.readiness(&status)[0].served.verdict, ReadinessStatus::Unknown);
     }

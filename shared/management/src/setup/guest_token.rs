@@ -27,7 +27,8 @@ pub fn cost(conf: &Conf) -> Option<Sentence> {
     longer.totem.token_ms = GUEST_TOKEN_MS;
     let seconds = |time_ms: u64| (time_ms + 500) / 1000;
     let detection = sentence!(
-        "A node that hangs or loses its host is then noticed after about {longer} s instead of {present} s.",
+        "If a node hangs or its host fails, the cluster then detects this after about {longer} s instead of \
+             {present} s.",
         longer = seconds(detection_ms(&longer)),
         present = seconds(detection_ms(conf))
     );

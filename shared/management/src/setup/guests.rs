@@ -54,6 +54,10 @@ impl GuestList {
     /// Why the login could query a guest, but not fence it.
     pub fn missing_right(&self, plug: &str) -> Option<Sentence> {
         let right = self.guests.iter().find(|guest| guest.plug == plug)?.missing_right.as_ref()?;
-        Some(sentence!("the user of the fence device cannot stop guest {plug}; give it the right {right}", plug, right))
+        Some(sentence!(
+            "the fence device's user account is not allowed to stop guest {plug}; grant it the privilege {right}",
+            plug,
+            right
+        ))
     }
 }

@@ -133,8 +133,8 @@ impl ProbeWitness {
                 WitnessProbe::Reached | WitnessProbe::OwnAddress => {}
                 WitnessProbe::Guest => {
                     warning = Some(sentence!(
-                        "{host} is a guest of {node}. If {node} fails, the witness fails with it and the cluster \
-                         loses quorum",
+                        "{host} is a virtual machine or container on {node}. If {node} fails, the witness \
+                             also fails and the cluster loses quorum",
                         host,
                         node
                     ));
@@ -157,8 +157,8 @@ impl ProbeWitness {
                 }
                 WitnessProbe::OtherServer => {
                     return Err(sentence!(
-                        "the certificate is not from {host}. Create one there with: cluster-witness certificate \
-                         {cluster}",
+                        "the certificate was not created on {host}. Create one on that host with: \
+                             cluster-witness certificate {cluster}",
                         host,
                         cluster = self.cluster
                     ));
@@ -168,8 +168,8 @@ impl ProbeWitness {
         let machine = conf.machine_named(host).or_else(|| conf.machine_named(&self.identity.hostname));
         Ok(warning.or(machine.map(|service| {
             sentence!(
-                "{host} is {service} of this cluster. If its node fails, the witness fails with it and the cluster \
-                 loses quorum",
+                "{host} runs in this cluster as {service}. If the node that runs it fails, the witness also \
+                     fails and the cluster loses quorum",
                 host,
                 service
             )
@@ -212,8 +212,8 @@ impl WitnessVote {
         match (self.votes, self.needs_restart) {
             (true, false) => Ok(sentence!("{node} has the vote of the witness", node)),
             (true, true) => Ok(sentence!(
-                "{node} has the vote of the witness. Restart the cluster software there when convenient: until \
-                 then, it waits for all nodes after a loss of quorum",
+                "{node} has the vote of the witness. Restart the cluster software on that node when \
+                     convenient; until you do, it waits for all nodes to rejoin after a loss of quorum",
                 node
             )),
             (false, _) => Err(sentence!(
@@ -253,7 +253,10 @@ pub fn clean_host(conf: &Conf, typed: &str) -> Result<String, Sentence> {
 pub fn unsuitable(conf: &Conf) -> Option<Sentence> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     if conf.qdevice.is_none() && !conf.nodes.len().is_multiple_of(2) {
-        Some(sentence!("a witness decides between equal halves, so it needs an even number of nodes"))
+        Some(sentence!(
+            "a witness breaks the tie when the cluster splits into equal halves, so the cluster must have an even \
+             number of nodes"
+        ))
     } else if conf.name.len() > CLUSTER_NAME_MAX || !conf.name.chars().all(is_allowed) {
         Some(sentence!("a certificate needs a cluster name of at most 64 letters, digits, \"-\", \"_\" and \".\""))
     } else {
@@ -357,7 +360,12 @@ mod tests {
         assert_eq!(judge("", reached(), reached()), Ok(None));
         assert!(judge("", closed(), WitnessProbe::OwnAddress).unwrap_err().starts_with("10.0.0.9 is the node n2"));
         assert!(judge("", WitnessProbe::Guest, closed()).unwrap_err().starts_with("n2 cannot reach"));
-        assert!(judge("", WitnessProbe::Guest, reached()).unwrap().unwrap().contains("is a guest of n1"));
+        assert!(
+            judge("", WitnessProbe::Guest, reached())
+                .unwrap()
+                .unwrap()
+                .contains("is a virtual machine or container on n1")
+        );
         let machine = judge("<rm><vm name='third'/></rm>", reached(), reached());
         assert!(machine.unwrap().unwrap().contains("vm:third"));
     }

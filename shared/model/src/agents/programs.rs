@@ -101,7 +101,8 @@ impl Platform {
                 package
             ),
             (Some(Source::None), _) => sentence!(
-                "The distribution of {node} has no package with {program}. Use another feature or distribution.",
+                "The Linux distribution on {node} has no package that provides {program}. Use another feature \
+                     or another distribution.",
                 node,
                 program
             ),
@@ -136,7 +137,7 @@ mod tests {
         for (platform, expected) in [
             (Platform::Debian, "Install the package dlm-controld on a."),
             (Platform::EnterpriseLinux9, "Enable the Resilient Storage repository on a, and install the package dlm."),
-            (Platform::EnterpriseLinux10, "The distribution of a has no package with dlm_controld."),
+            (Platform::EnterpriseLinux10, "The Linux distribution on a has no package that provides dlm_controld."),
             (Platform::Unknown, "Install dlm_controld on a; Debian's package is dlm-controld."),
         ] {
             let advice = platform.advice("dlm_controld", &"a".into()).text();

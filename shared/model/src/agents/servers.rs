@@ -101,7 +101,11 @@ pub fn guard_command(service: &ServiceName) -> String {
 pub fn outsiders_warning(unit: &str, others: &[String]) -> (Sentence, Sentence) {
     let others = others.join(", ");
     (
-        sentence!("{unit} starts {others}, but does not stop them, so they can run on two nodes", unit, others),
-        sentence!("Add them to the service, or give them PartOf={unit}.", unit),
+        sentence!(
+            "{unit} starts {others} but does not stop them, so they could end up running on two nodes at once",
+            unit,
+            others
+        ),
+        sentence!("Add those units to the service, or set PartOf={unit} in each of them.", unit),
     )
 }

@@ -182,8 +182,14 @@ pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Valida
             (false, true) if resource.as_str().starts_with("ocf:") => tell(
                 "agent-not-promoted",
                 Severity::Warning,
-                sentence!("{agent} can be promoted, but {resource} of {service} never is", agent, resource, service),
-                sentence!("for replication, use <replicated>; a single server needs no change"),
+                sentence!(
+                    "{agent} supports promotion to primary, but {resource} of {service} is not configured to be \
+                     promoted",
+                    agent,
+                    resource,
+                    service
+                ),
+                sentence!("if you want replication, use <replicated>; for a single server, no change is needed"),
             ),
             _ => {}
         }
@@ -244,7 +250,7 @@ pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Valida
                 resource,
                 service
             ),
-            sentence!("check the first start of the service"),
+            sentence!("check that the service works when it starts for the first time"),
         ),
         ValidationOutcome::NotInstalled { command } => {
             let text = match command {

@@ -218,10 +218,10 @@ pub(super) const NODE_ID_MAX: u32 = 65_535;
 const NODE_ID: Values = Values::Number { least: 1, most: NODE_ID_MAX as i64 };
 pub(crate) const PORT: Values = Values::Number { least: 1, most: u16::MAX as i64 };
 
-const NO_CMAN: &str = "cman no longer exists";
+const NO_CMAN: &str = "this is a setting of cman, which no longer exists";
 const TUNED: &str = "corosync chooses this value itself";
 const ENCRYPTED: &str = "cluster traffic uses knet with encryption";
-const BY_AGENT: &str = "each resource is checked at the intervals of its agent";
+const BY_AGENT: &str = "each resource is checked at the intervals that its resource agent defines";
 const NO_MULTICAST: &str = "knet sends to each node directly; multicast is not used";
 const BY_NAMES: &str = "links are defined by the node names and altnames";
 const OF_DLM: &str = "the lock manager is configured in /etc/dlm/dlm.conf";
@@ -232,64 +232,155 @@ const SYSLOG_PRIORITY: Attribute =
     attribute("syslog_priority", Values::Words(PRIORITIES), "Messages with a lower priority are not logged.")
         .default("info");
 const TO_LOGFILE: Attribute = attribute("to_logfile", Values::OnOff("yes", "no"), "").default("yes");
-const LOGFILE: Attribute =
-    attribute("logfile", Values::Path, "A node that cannot write to this file uses the default.")
-        .default("/var/log/cluster/corosync.log");
+const LOGFILE: Attribute = attribute(
+    "logfile",
+    Values::Path,
+    "The path of the log file. A node that cannot write to this file uses the default file instead.",
+)
+.default("/var/log/cluster/corosync.log");
 const LOGFILE_PRIORITY: Attribute = attribute("logfile_priority", Values::Words(PRIORITIES), "").default("info");
 const DEBUG: Attribute = attribute("debug", Values::OnOff("on", "off"), "").default("off");
 
 /// Attributes of `<service>` and `<vm>`, in RHEL 6 order.
 const SERVICE: &[Attribute] = &[
-    text("name", "The service is addressed as service:NAME, a virtual machine as vm:NAME.").required(),
-    text("domain", "The failover domain. Without one, the service can run on any node."),
-    attribute("autostart", Values::OnOff("1", "0"), "0: the service is disabled until it is enabled once.")
-        .default("1"),
-    attribute("exclusive", Values::OnOff("1", "0"), "1: no other service runs on the same node.").default("0"),
-    text("recovery", "What happens after a failure: restart, relocate, restart-disable, disable or fence.")
-        .default("restart"),
-    number("max_restarts", "After more restarts within restart_expire_time, the service relocates.").default("0"),
-    attribute("restart_expire_time", Values::Duration, "Restarts are forgotten after this time.").default("0"),
-    text("depend", "The service runs only while these are started: service:NAME or vm:NAME, separated by commas."),
-    attribute("depend_mode", Values::Words(&["hard", "soft"]), "soft: only the start needs the other service.")
-        .default("hard"),
-    number("priority", "With central_processing, services with a lower number start first.").default("0"),
-    attribute("nfslock", Values::OnOff("1", "0"), "No effect; use an nfsserver resource.").default("0"),
+    text(
+        "name",
+        "The name of the service or virtual machine. Commands and other attributes refer to it as service:NAME or \
+         vm:NAME.",
+    )
+    .required(),
+    text(
+        "domain",
+        "The failover domain, which lists the nodes on which the service should run. Without one, the service can \
+         run on any node.",
+    ),
+    attribute(
+        "autostart",
+        Values::OnOff("1", "0"),
+        "Whether the service starts automatically. With 0, it stays disabled until you enable it for the first time.",
+    )
+    .default("1"),
+    attribute("exclusive", Values::OnOff("1", "0"), "With 1, the service never shares its node with another service.")
+        .default("0"),
+    text(
+        "recovery",
+        "What the cluster does when a resource of the service fails: restart, relocate, restart-disable, disable \
+         or fence.",
+    )
+    .default("restart"),
+    number(
+        "max_restarts",
+        "How many times the service may be restarted on the same node within restart_expire_time. After one more \
+         failure, the cluster moves it to another node.",
+    )
+    .default("0"),
+    attribute("restart_expire_time", Values::Duration, "How long a restart counts toward the limit in max_restarts.")
+        .default("0"),
+    text(
+        "depend",
+        "The services that this service depends on, as service:NAME or vm:NAME, separated by commas. It runs only \
+         while all of them are running.",
+    ),
+    attribute(
+        "depend_mode",
+        Values::Words(&["hard", "soft"]),
+        "With hard, the service stops when a service listed in depend stops. With soft, it needs those services \
+         only to start, and keeps running without them.",
+    )
+    .default("hard"),
+    number(
+        "priority",
+        "The start order of the service: services with a lower number start first. It applies only if \
+         central_processing is set in <rm>.",
+    )
+    .default("0"),
+    attribute(
+        "nfslock",
+        Values::OnOff("1", "0"),
+        "This RHEL 6 attribute has no effect. To move the locks of NFS clients with the service, use an nfsserver \
+         resource.",
+    )
+    .default("0"),
     attribute("nfs_client_cache", Values::OnOff("1", "0"), "No effect.").default("0"),
-    attribute("hardrecovery", Values::OnOff("1", "0"), "1: the node reboots if a resource does not stop.").default("0"),
-    text("ref", "Runs the service that is defined in <resources> under this name."),
-    text("targets", "The connectivity targets that the service follows. Default: all. none: it stays where it is."),
-    attribute("copies", Values::Words(&["one", "all"]), "all: the service runs on every node of its failover domain.")
-        .default("one"),
+    attribute(
+        "hardrecovery",
+        Values::OnOff("1", "0"),
+        "With 1, the node reboots if a resource of the service fails to stop.",
+    )
+    .default("0"),
+    text(
+        "ref",
+        "The name of a service that is defined in <resources>. The cluster uses that definition for this service.",
+    ),
+    text(
+        "targets",
+        "The connectivity targets that the service's node should be able to reach (default: all targets). With \
+         none, the service never moves because a target is unreachable.",
+    ),
+    attribute(
+        "copies",
+        Values::Words(&["one", "all"]),
+        "With one, the service runs on one node at a time. With all, it runs on every node of its failover domain \
+         at once.",
+    )
+    .default("one"),
     text(
         "needs",
-        "The service runs only on nodes that have an instance of these databases or services with copies=\"all\". \
-         Separated by commas.",
+        "Databases, or services with copies=\"all\", that this service needs on its own node, separated by \
+             commas. The service runs only on nodes that have an instance of each.",
     ),
-    text("tags", "Words for filters and for operators who manage only some services. Separated by commas."),
-    text("instance", "The name that agents see. A rename sets it to the first name; changing it restarts the service."),
-    number("data_generation", "Counts the moves of its files into a replicated folder or out of one."),
-    text("after", "The start waits for these services while they are starting. Separated by commas."),
-    text("memory", "The memory that the service needs on its node: 512M, 8G."),
-    number("cpus", "The processors that the service needs on its node."),
+    text(
+        "tags",
+        "Labels for the service, separated by commas. You can use them to filter lists, and to limit an operator \
+         to certain services.",
+    ),
+    text(
+        "instance",
+        "The service name that is passed to resource agents; when you rename a service, the cluster keeps the \
+         original name here. Changing it restarts the service.",
+    ),
+    number(
+        "data_generation",
+        "A counter that increases whenever the service's files are moved into or out of a replicated folder. It \
+         keeps an older configuration from pointing the service at outdated files.",
+    ),
+    text(
+        "after",
+        "Services that should start before this one, separated by commas. This service waits while they are \
+         starting, but also starts if they are not running.",
+    ),
+    text("memory", "The amount of memory that the service needs on its node, for example 512M or 8G."),
+    number("cpus", "The number of processors that the service needs on its node."),
     attribute(
         "guard_starts",
         Values::OnOff("1", "0"),
-        "1: no boot, package or command starts its units on another node.",
+        "With 1, the service's systemd units cannot be started on a node that does not run the service, \
+             whether at boot, by a package or by hand.",
     )
     .default("0"),
     attribute(
         "require_fencing",
         Values::OnOff("1", "0"),
-        "0: the service fails over as soon as its addresses stop answering. Only for services without shared data.",
+        "With 0, the service fails over as soon as its IP addresses stop responding, without waiting for \
+             fencing. Use 0 only for services without shared data.",
     )
     .default("1"),
-    attribute("allow_leftovers", Values::OnOff("1", "0"), "1: processes of its servers may outlive a stop.")
-        .default("0"),
+    attribute(
+        "allow_leftovers",
+        Values::OnOff("1", "0"),
+        "With 1, the cluster does not kill processes that are left over after the service has stopped.",
+    )
+    .default("0"),
     text(
         "files",
-        "Changes to these files and folders on the owner are copied to the failover nodes. Separated by commas.",
+        "Files and folders to keep synchronized, separated by commas. When they change on the node that runs \
+             the service, the cluster copies them to the failover nodes.",
     ),
-    text("files_except", "Paths or names in those that are not copied. An asterisk stands for any text."),
+    text(
+        "files_except",
+        "Paths or file names to exclude from the synchronization that the files attribute sets up. An asterisk \
+         matches any text.",
+    ),
 ];
 
 /// Without the last five, which concern servers.
@@ -297,46 +388,98 @@ const MACHINE: &[Attribute] = SERVICE.split_at(SERVICE.len() - 5).0;
 
 /// Attributes of `<require>` and `<prefer>`.
 const CONDITION: &[Attribute] = &[
-    text("attribute", "The name of a node attribute. A node without it does not match.").required(),
-    text("equals", "The value. Upper and lower case are equal."),
-    text("at_least", "Instead of equals: the lowest value, a whole number."),
+    text(
+        "attribute",
+        "The name of the node attribute to test. A node that does not have this attribute does not match.",
+    )
+    .required(),
+    text("equals", "The value that the node attribute must have. The comparison is not case-sensitive."),
+    text(
+        "at_least",
+        "The minimum value that the node attribute must have, as a whole number. Use it instead of equals.",
+    ),
 ];
-const REQUIRE: &str = "The service runs only on nodes that match.";
-const PREFER: &str = "The service starts on a node that matches, if there is one. The first <prefer> counts most.";
-const SERVICES: Attribute = text("services", "NAME or vm:NAME, separated by commas or blanks.").required();
+const REQUIRE: &str = "A condition on a node attribute. The service runs only on nodes that meet the condition.";
+const PREFER: &str = "A condition on a node attribute: the service starts on a node that meets it, if there is one. If there are \
+     several <prefer> elements, the first has the highest priority.";
+const SERVICES: Attribute = text(
+    "services",
+    "The services that the rule applies to, separated by commas or spaces. Write a service as NAME and a virtual \
+     machine as vm:NAME.",
+)
+.required();
 
 /// Attributes that every resource can have.
 pub const OF_RESOURCES: &[Attribute] = &[
     attribute(
         "__independent_subtree",
         Values::Words(&["0", "1", "2", "no", "yes", "non-critical"]),
-        "1: a failure restarts only this resource and its children. 2: a failure stops only them.",
+        "With 1, a failure of this resource restarts only the resource and its children, not the whole \
+             service. With 2, they are stopped instead, and the rest of the service keeps running.",
     )
     .default("0"),
-    number("__max_restarts", "With __independent_subtree, more restarts fail the service.").default("0"),
-    attribute("__restart_expire_time", Values::Duration, "These restarts are forgotten after this time.").default("0"),
-    number("__max_failures", "So many failed checks are ignored.").default("0"),
-    attribute("__failure_expire_time", Values::Duration, "Failed checks are forgotten after this time.").default("0"),
-    attribute("__enforce_timeouts", Values::OnOff("1", "0"), "0: actions can exceed their timeout.").default("1"),
+    number(
+        "__max_restarts",
+        "How many times a resource with __independent_subtree may be restarted within __restart_expire_time. \
+         After that, the whole service fails, unless the resource is non-critical.",
+    )
+    .default("0"),
+    attribute(
+        "__restart_expire_time",
+        Values::Duration,
+        "How long a restart of the resource counts toward the limit in __max_restarts.",
+    )
+    .default("0"),
+    number(
+        "__max_failures",
+        "How many failed status checks the cluster tolerates within __failure_expire_time before it treats the \
+         resource as failed.",
+    )
+    .default("0"),
+    attribute(
+        "__failure_expire_time",
+        Values::Duration,
+        "How long a failed status check counts toward the limit in __max_failures.",
+    )
+    .default("0"),
+    attribute(
+        "__enforce_timeouts",
+        Values::OnOff("1", "0"),
+        "With 0, the actions of the resource, such as start and stop, may run longer than their timeouts.",
+    )
+    .default("1"),
     attribute(
         "__overlap",
         Values::Words(&["no", "move", "always"]),
-        "move: a planned move starts the resource on the new node before it stops on the old one. always: the resource \
-         runs on all nodes of the failover domain, ready for a failover.",
+        "With move, a planned move starts the resource on the new node before it stops it on the old one. \
+             With always, the resource runs on all nodes of the failover domain, ready for a failover.",
     )
     .default("no"),
-    text("__instance", "OCF_RESOURCE_INSTANCE for the agent. Changing it restarts the resource."),
+    text(
+        "__instance",
+        "The instance name that is passed to the resource agent in OCF_RESOURCE_INSTANCE. Changing it restarts \
+         the resource.",
+    ),
 ];
 
 /// `<action>` below a resource or a service.
 pub const ACTION: Element = element(
     "action",
-    "Changes the times of an agent's action.",
+    "Overrides the timeout or interval of one action of a resource agent, such as start, stop or status.",
     &[
-        text("name", "The action: start, stop, status.").required(),
-        text("depth", "Of status: the depth. *: every depth.").default("*"),
-        attribute("interval", Values::Duration, "Time between two checks."),
-        attribute("timeout", Values::Duration, "The action fails after this time."),
+        text("name", "The action to configure: start, stop or status.").required(),
+        text(
+            "depth",
+            "For the status action, the depth (thoroughness) of the check that these settings apply to. An \
+             asterisk means every depth.",
+        )
+        .default("*"),
+        attribute("interval", Values::Duration, "The time between two status checks. With 0, the check is turned off."),
+        attribute(
+            "timeout",
+            Values::Duration,
+            "The action is treated as failed if it does not finish within this time.",
+        ),
     ],
 )
 .repeats();
@@ -344,98 +487,198 @@ pub const ACTION: Element = element(
 /// `<database>` below a service.
 pub const DATABASE: Element = element(
     databases::ELEMENT,
-    "A replicated database. Every node of the service's failover domain has an instance; the owner has the primary.",
+    "A replicated database. An instance runs on every node of the service's failover domain, and the primary \
+         is on the node that runs the service.",
     &[
-        text("name", "Unique in the cluster. Another name means another database.").required(),
-        attribute("type", Values::Words(&DatabaseKind::NAMES), "The server. redis and valkey are always asynchronous.")
-            .required(),
+        text(
+            "name",
+            "The name of the database, which must be unique in the cluster. If you change it, the cluster treats \
+             the element as a different database.",
+        )
+        .required(),
+        attribute(
+            "type",
+            Values::Words(&DatabaseKind::NAMES),
+            "The type of database server. With redis and valkey, replication is always asynchronous.",
+        )
+        .required(),
         attribute(
             "mode",
             Values::Words(&ReplicationMode::NAMES),
-            "sync: a commit waits for one replica, if there is one. strict: it always does. async: it never does.",
+            "The replication mode. With sync, a commit waits for one replica if one is available; with \
+                 strict, it always waits for a replica; with async, it never waits.",
         )
         .default("sync"),
-        attribute("port", PORT, "Default: the usual port of the server."),
-        text("version", "The major version of the server, if several are installed.").example("15"),
-        attribute("directory", Values::Path, "The data folder. Default: the folder of the distribution."),
-        text("source", "The node whose data is used at the first start. Default: the first node with an instance."),
+        attribute(
+            "port",
+            PORT,
+            "The TCP port on which the database listens. Default: the standard port for this type of server.",
+        ),
+        text("version", "The major version of the database server to use, if several versions are installed.")
+            .example("15"),
+        attribute(
+            "directory",
+            Values::Path,
+            "The folder in which the database stores its data. Default: the folder that the Linux distribution \
+             uses for this server.",
+        ),
+        text(
+            "source",
+            "The node whose existing data the database uses when it starts for the first time. Default: the first \
+             node that has an instance.",
+        ),
         text("clients", "The networks from which clients may log in.").example("192.0.2.0/24"),
-        text("password", "The password of the replication account."),
-        text("user", "An account for clients. It is created with a database of the same name, if it is missing."),
-        text("user_password", "The password of that account."),
+        text("password", "The password of the account that the instances use for replication."),
+        text(
+            "user",
+            "The name of a database account for clients. If the account does not exist, the cluster creates it, \
+             together with a database of the same name.",
+        ),
+        text("user_password", "The password of the client account that is set in the user attribute."),
         attribute(
             "restart",
             COUNT,
-            "A higher number restarts the instances one by one. ccs --restartdatabase sets it.",
+            "A counter: when it increases, the cluster restarts the instances one by one. The command ccs \
+                 --restartdatabase increases it for you.",
         ),
-        text("backup_repository", "PostgreSQL: where backups and the log are kept: a folder, ssh://… or s3://….")
-            .example("/mnt/backup"),
-        text("backup_schedule", "When a backup is made, in the time zone of the primary.").default("daily 02:00"),
-        text("backup_keep", "How far back a restore must be possible, in days or weeks.").default("14d"),
-        text("backup_test", "With weekly, a replica tests a restore. With off, untested backups are accepted."),
-        text("backup_cipher_secret", "The passphrase of an encrypted repository."),
-        text("backup_endpoint", "The HTTPS server of S3.").example("s3.eu-central-1.amazonaws.com"),
-        text("backup_region", "The region of S3.").default("us-east-1"),
-        text("backup_key_id", "The ID of the access key of S3."),
-        text("backup_secret", "The secret key of S3."),
-        attribute("backup_ca_file", Values::Path, "The certificate of a private authority for S3."),
-        text("restored", "Set by a restore. Data from before that restore is never promoted. Do not change it."),
-        text("data_id", "Set by the cluster. Without this data, the database does not start. Do not change it."),
+        text(
+            "backup_repository",
+            "Where PostgreSQL backups and the archived write-ahead log (WAL) are stored: a folder, or a URL that \
+             starts with ssh:// or s3://.",
+        )
+        .example("/mnt/backup"),
+        text("backup_schedule", "The schedule for backups, in the time zone of the node that runs the primary.")
+            .default("daily 02:00"),
+        text("backup_keep", "How far back in time you want to be able to restore, in days or weeks.").default("14d"),
+        text(
+            "backup_test",
+            "With weekly, the cluster tests the backups every week by restoring one on a replica node. With off, \
+             you accept the risk of untested backups.",
+        ),
+        text("backup_cipher_secret", "The passphrase with which the backup repository is encrypted."),
+        text("backup_endpoint", "The host name of the S3 server that stores the backups. The connection uses HTTPS.")
+            .example("s3.eu-central-1.amazonaws.com"),
+        text("backup_region", "The region of the S3 bucket that stores the backups.").default("us-east-1"),
+        text("backup_key_id", "The access key ID for the S3 bucket that stores the backups."),
+        text("backup_secret", "The secret access key for the S3 bucket that stores the backups."),
+        attribute(
+            "backup_ca_file",
+            Values::Path,
+            "The file with the CA certificate for verifying the S3 server, if that server uses a private \
+             certificate authority.",
+        ),
+        text(
+            "restored",
+            "The cluster sets this value when you restore a backup, so that an instance with data from before the \
+             restore never becomes the primary. Do not change it.",
+        ),
+        text(
+            "data_id",
+            "An ID that the cluster assigns to the database's data; the database does not start if no node has \
+             the data with this ID. Do not change it.",
+        ),
     ],
 );
 
 /// `<setting>` below a database.
 pub const DATABASE_SETTING: Element = element(
     databases::SETTING,
-    "A setting of the database server, for all instances. If it needs a restart, the instances restart one by one.",
-    &[text("name", "As in the manual of the server.").required(), text("value", "Without quotes.").example("64MB")],
+    "A setting of the database server that applies to all instances. If a change requires a restart, the \
+         cluster restarts the instances one by one.",
+    &[
+        text("name", "The name of the setting as it appears in the database server's manual, for example work_mem.")
+            .required(),
+        text("value", "Without quotes.").example("64MB"),
+    ],
 )
 .repeats();
 
 /// `<access>` below a database.
 pub const DATABASE_ACCESS: Element = element(
     database_access::ELEMENT,
-    "An access rule of PostgreSQL, for all instances. The first rule that matches a connection applies.",
-    &[text("rule", "A line of pg_hba.conf.").required().example("hostssl shop ann 192.0.2.0/24 scram-sha-256")],
+    "A PostgreSQL access rule that applies to all instances. The first rule that matches a connection is used.",
+    &[text("rule", "The rule, written like a line of PostgreSQL's pg_hba.conf.")
+        .required()
+        .example("hostssl shop ann 192.0.2.0/24 scram-sha-256")],
 )
 .repeats();
 
 /// `<clientcheck>` below a service.
 pub const CLIENT_CHECK: Element = element(
     client_checks::ELEMENT,
-    "Sends requests to its service as a client would, from the owner and from another node.",
+    "A client check, which tests the service by sending requests as a client would. The requests come from \
+         the node that runs the service and from one other node.",
     &[
         attribute("type", Values::Words(&CheckKind::NAMES), "The protocol.").required(),
         text("name", "Default: the type."),
-        text("address", "Default: the first IP address of the service."),
-        attribute("port", PORT, "Default: the port of the service's server, or the usual port of the protocol."),
-        text("path", "The page to request.").default("/"),
-        text("host", "The name that clients use, for virtual hosts and certificates.").example("www.example.com"),
-        text("status", "The status codes that pass.").default("200-399"),
+        text("address", "The address to send requests to. Default: the first IP address of the service."),
+        attribute(
+            "port",
+            PORT,
+            "The port to connect to. Default: the port of the server in this service, or the standard port of the \
+             protocol.",
+        ),
+        text("path", "The URL path of the page to request.").default("/"),
+        text(
+            "host",
+            "The host name that clients use. It selects the virtual host and is used to verify the certificate.",
+        )
+        .example("www.example.com"),
+        text("status", "The HTTP status codes that are treated as success.").default("200-399"),
         text("text", "The first 256 KiB of the page must contain this text."),
-        attribute("verify", Values::OnOff("1", "0"), "1: the certificate must be trusted and match the host name.")
-            .default("0"),
+        attribute(
+            "verify",
+            Values::OnOff("1", "0"),
+            "If this is on, the check passes only if the server's certificate is trusted and matches the host name.",
+        )
+        .default("0"),
         text(
             "user",
-            "Log in as this user. Without a login, the client check passes if the server asks for a password.",
+            "The user that the check logs in as. If you set no user, the check passes as soon as the server \
+                 asks for a password.",
         ),
-        text("password", "The password of the user."),
-        text("database", "The database to open."),
-        text("query", "This name must exist. Without it, any DNS answer passes.").example("www.example.com"),
+        text("password", "The password that the check uses to log in."),
+        text("database", "The database that the check connects to."),
+        text(
+            "query",
+            "The DNS name to look up, which must exist for the check to pass. If you set no name, any DNS \
+             response passes.",
+        )
+        .example("www.example.com"),
         attribute(
             "program",
             Values::Path,
-            "Full path and arguments. Exit code 0: passed; 2: no answer; others: error.",
+            "The full path of the check program, followed by its arguments. Exit code 0 means that the check \
+                 passed, 2 that the server did not respond, and any other code that it returned an error.",
         )
         .example("/usr/local/bin/check-shop"),
         attribute("interval", Values::Duration, "Time between two requests.").default("10"),
-        attribute("timeout", Values::Duration, "A request fails after this time.").default("5"),
-        attribute("recover_after", Values::Duration, "The service fails when the check has failed for this time.")
-            .default("15"),
-        attribute("on_failure", Values::Words(&["recover", "report"]), "report: the check never causes a recovery.")
-            .default("recover"),
-        attribute("on_error", Values::Words(&["report", "recover"]), "recover: error answers cause a recovery, too.")
-            .default("report"),
+        attribute(
+            "timeout",
+            Values::Duration,
+            "A request is treated as failed if the server does not respond within this time.",
+        )
+        .default("5"),
+        attribute(
+            "recover_after",
+            Values::Duration,
+            "How long the check must keep failing before the cluster treats the service as failed.",
+        )
+        .default("15"),
+        attribute(
+            "on_failure",
+            Values::Words(&["recover", "report"]),
+            "What happens when the check fails. With recover, the cluster recovers the service; with report, it \
+             only reports a problem.",
+        )
+        .default("recover"),
+        attribute(
+            "on_error",
+            Values::Words(&["report", "recover"]),
+            "What happens when the server responds with an error, such as HTTP status 500. With report, the \
+             cluster only reports a problem; with recover, it also recovers the service.",
+        )
+        .default("report"),
     ],
 )
 .repeats();
@@ -446,28 +689,38 @@ pub const ELEMENTS: &[Element] = &[
         "/cluster",
         "The whole configuration.",
         &[
-            text("name", "The name of the cluster. It cannot change.").required(),
-            number("config_version", "Increases with every change.").required(),
+            text("name", "The name of the cluster. It cannot be changed after the cluster is created.").required(),
+            number("config_version", "The version number of the configuration. It must increase with every change.")
+                .required(),
             unused("alias", Values::Text, "a cluster has only one name"),
         ],
     ),
     element(
         "/cluster/cman",
-        "Quorum and the port of the cluster.",
+        "Quorum settings, and the network port for cluster traffic.",
         &[
             switch(
                 "two_node",
                 "For clusters with exactly two nodes: one vote is enough for quorum, and fencing decides which node \
                     continues.",
             ),
-            attribute("expected_votes", FROM_ONE, "Default: the sum of all node votes."),
+            attribute(
+                "expected_votes",
+                FROM_ONE,
+                "The total number of votes from which quorum is calculated. Default: the sum of all node votes.",
+            ),
             switch(
                 "wait_for_all",
                 "After a full cluster start, wait until all nodes have joined before services start. Default: on in \
                     two-node mode, otherwise off.",
             )
             .default(""),
-            attribute("port", PORT, "Port of the first link. The second link uses the next port.").default("5405"),
+            attribute(
+                "port",
+                PORT,
+                "The network port of the first cluster link. The second link uses the next higher port.",
+            )
+            .default("5405"),
             unused("transport", Values::Words(&["udp", "udpb", "udpu", "rdma", "knet"]), ENCRYPTED),
             unused("broadcast", Values::OnOff("yes", "no"), ENCRYPTED),
             unused("keyfile", Values::Path, ENCRYPTED),
@@ -487,7 +740,7 @@ pub const ELEMENTS: &[Element] = &[
     without_effect("/cluster/cman/altmulticast", false, NO_MULTICAST),
     element(
         "/cluster/totem",
-        "How corosync detects failures.",
+        "The settings that determine how corosync detects failed nodes and links.",
         &[
             attribute(
                 "token",
@@ -498,20 +751,32 @@ pub const ELEMENTS: &[Element] = &[
             attribute(
                 "consensus",
                 Values::Milliseconds,
-                "Default: 1.2 times the token timeout; a fifth of it with two nodes.",
+                "How long corosync waits for the nodes to agree on a new membership. Default: 1.2 times the \
+                     token timeout, or a fifth of the token timeout in a two-node cluster.",
             ),
-            attribute("join", Values::Milliseconds, "Time to wait for join messages when the membership forms.")
-                .default("50"),
-            number("token_retransmits_before_loss_const", "Attempts to pass on the token within the token timeout.")
-                .default("4"),
+            attribute(
+                "join",
+                Values::Milliseconds,
+                "How long corosync waits for join messages from other nodes when it forms a new membership.",
+            )
+            .default("50"),
+            number(
+                "token_retransmits_before_loss_const",
+                "How many times corosync tries to send the token to the next node before the token timeout expires.",
+            )
+            .default("4"),
             attribute(
                 "rrp_mode",
                 Values::Words(&["passive", "active", "rr", "none"]),
-                "Passive: use the working link with the highest priority. Active: use both links at once.",
+                "In passive mode, the cluster uses the working link with the highest priority. In active \
+                     mode, it uses both links at once.",
             )
             .default("passive"),
-            number("work_interruption", "Planned work on the network: the longest interruption, in seconds."),
-            number("work_until", "The planned end of that work, in seconds since 1970."),
+            number(
+                "work_interruption",
+                "During planned network maintenance, the longest interruption that the cluster tolerates, in seconds.",
+            ),
+            number("work_until", "When the planned network maintenance ends, in seconds since 1970 (Unix time)."),
             unused("secauth", Values::OnOff("on", "off"), ENCRYPTED),
             unused("keyfile", Values::Path, ENCRYPTED),
             unused("fail_recv_const", Values::Text, TUNED),
@@ -525,16 +790,26 @@ pub const ELEMENTS: &[Element] = &[
     ),
     element(
         "/cluster/totem/interface",
-        "Settings of one link.",
+        "The settings of one network link between the nodes.",
         &[
-            number("ringnumber", "The link: 0 for the node names, 1 for the altnames.").default("0"),
-            attribute("mcastport", PORT, "Default: derived from the port of the first link."),
+            number(
+                "ringnumber",
+                "The link that these settings apply to: 0 for the first link, which uses the node names, or 1 for \
+                 the second, which uses the altnames.",
+            )
+            .default("0"),
+            attribute(
+                "mcastport",
+                PORT,
+                "The network port of this link. Default: derived from the port of the first link.",
+            ),
             number("knet_link_priority", "In passive mode, the working link with the highest priority is used.")
                 .default("0"),
             attribute(
                 "knet_ping_interval",
                 Values::Milliseconds,
-                "Default: a quarter of the token timeout. Set it together with the ping timeout.",
+                "How often corosync tests the link (default: a quarter of the token timeout). If you set it, \
+                     also set the ping timeout.",
             ),
             attribute(
                 "knet_ping_timeout",
@@ -554,51 +829,69 @@ pub const ELEMENTS: &[Element] = &[
         "/cluster/clusternodes/clusternode",
         "One node.",
         &[
-            text("name", "Hostname or address on the first link.").required(),
-            attribute("nodeid", NODE_ID, "A number that no other node has.").required(),
+            text("name", "The node's hostname or IP address on the first cluster link.").required(),
+            attribute("nodeid", NODE_ID, "The ID of the node, which must be unique in the cluster.").required(),
             attribute("votes", FROM_ONE, "Votes for quorum.").default("1"),
-            text("memory", "The memory for services: 256G. Default: no limit."),
-            number("cpus", "The processors for services. Default: no limit."),
+            text(
+                "memory",
+                "The amount of memory that is available for services on this node, for example 256G. Default: no \
+                 limit.",
+            ),
+            number("cpus", "The number of processors that are available for services on this node. Default: no limit."),
             unused("weight", Values::Text, OF_DLM),
         ],
     )
     .repeats(),
     element(
         "/cluster/clusternodes/clusternode/attribute",
-        "A property of the node, for <require> and <prefer>.",
-        &[text("name", "A name that no other attribute of the node has.").required(), text("value", "").required()],
+        "A property that you assign to the node. Services can select nodes by such properties with <require> \
+             and <prefer>.",
+        &[
+            text("name", "The name of the attribute, which must be unique on this node.").required(),
+            text("value", "").required(),
+        ],
     )
     .repeats(),
     element(
         "/cluster/clusternodes/clusternode/altname",
-        "The second link. All nodes have one, or none.",
+        "The node's address on a second, redundant cluster link. Either all nodes or none must have this element.",
         &[
-            text("name", "Hostname or address on the second link.").required(),
+            text("name", "The node's hostname or IP address on the second cluster link.").required(),
             unused("port", Values::Text, "set mcastport in <interface ringnumber=\"1\">"),
             unused("mcast", Values::Text, NO_MULTICAST),
             unused("ttl", Values::Text, NO_MULTICAST),
         ],
     )
     .repeats(),
-    element("/cluster/clusternodes/clusternode/fence", "How the node is fenced.", &[]),
+    element(
+        "/cluster/clusternodes/clusternode/fence",
+        "Contains the methods that the cluster uses to fence this node.",
+        &[],
+    ),
     element(
         "/cluster/clusternodes/clusternode/fence/method",
-        "One way to fence the node. Methods are tried in document order until one succeeds.",
-        &[text("name", "A name that no other method of the node has.").required()],
+        "One way to fence the node. The cluster tries the methods in the order in which they are listed, \
+             until one succeeds.",
+        &[text("name", "The name of the fence method, which must be unique on this node.").required()],
     )
     .repeats(),
     element(
         "/cluster/clusternodes/clusternode/fence/method/device",
-        "A fence device. All devices of a method must succeed.",
-        &[text("name", "The name of a <fencedevice>.").required()],
+        "A fence device that this method uses. The method succeeds only if all of its devices succeed.",
+        &[text("name", "The name of the <fencedevice> element that defines the device.").required()],
     )
     .repeats()
     .others(OtherAttributes::Arguments),
-    element("/cluster/clusternodes/clusternode/unfence", "What turns on the node's access to storage.", &[]),
+    element(
+        "/cluster/clusternodes/clusternode/unfence",
+        "Contains the devices that restore the node's access to shared storage after it has been fenced (unfencing).",
+        &[],
+    ),
     element(
         "/cluster/clusternodes/clusternode/unfence/device",
-        "A fence device that runs when the node boots, with action=\"on\".",
-        &[text("name", "The name of a <fencedevice>.").required()],
+        "A fence device that the cluster runs with action=\"on\" when the node boots, to restore the node's \
+             access to storage.",
+        &[text("name", "The name of the <fencedevice> element that defines the device.").required()],
     )
     .repeats()
     .others(OtherAttributes::Arguments),
@@ -607,7 +900,7 @@ pub const ELEMENTS: &[Element] = &[
         "/cluster/fencedevices/fencedevice",
         "One fence device.",
         &[
-            text("name", "A name that no other fence device has.").required(),
+            text("name", "The name of the fence device, which must be unique in the cluster.").required(),
             text("agent", "The fence agent, for example fence_ipmilan.").required(),
         ],
     )
@@ -615,13 +908,19 @@ pub const ELEMENTS: &[Element] = &[
     .others(OtherAttributes::Arguments),
     element(
         "/cluster/fence_daemon",
-        "When nodes are fenced.",
+        "The settings that determine when the cluster fences a node.",
         &[
-            attribute("post_fail_delay", Values::Seconds, "Delay before a failed member is fenced.").default("0"),
+            attribute(
+                "post_fail_delay",
+                Values::Seconds,
+                "How long the cluster waits after a node has failed before it fences the node.",
+            )
+            .default("0"),
             attribute(
                 "post_join_delay",
                 Values::Seconds,
-                "Delay at startup before missing nodes are fenced. -1: wait forever.",
+                "How long a starting cluster waits for missing nodes before it fences them. With -1, it waits \
+                     forever.",
             )
             .default("6"),
             attribute(
@@ -637,7 +936,8 @@ pub const ELEMENTS: &[Element] = &[
             ),
             switch(
                 "require_witness",
-                "Recover services only after a fenced node has rebooted or an administrator confirms that it is off.",
+                "After fencing a node, recover its services only when the node has rebooted or an \
+                     administrator has confirmed that it is off.",
             ),
             attribute(
                 "witness_timeout",
@@ -648,32 +948,38 @@ pub const ELEMENTS: &[Element] = &[
             attribute(
                 "fast_detection",
                 Values::OnOff("1", "0"),
-                "Skip the token timeout if the fence device reports a silent node as off, or if a node's corosync has died.",
+                "Treat a node as failed without waiting for the token timeout if it stops responding and its \
+                     fence device reports that it is off, or if its corosync has crashed.",
             )
             .default("1"),
-            unused("override_path", Values::Path, "fence_ack_manual needs no file"),
+            unused("override_path", Values::Path, "fence_ack_manual no longer uses this file"),
         ],
     ),
     element(
         "/cluster/qdevice",
         "A quorum device: a host outside the cluster that runs corosync-qnetd.",
         &[
-            text("host", "A host outside the cluster that every node can reach.")
-                .required()
-                .example("witness.example.com"),
+            text(
+                "host",
+                "The hostname or IP address of the quorum device. It must be outside the cluster and reachable \
+                 from every node.",
+            )
+            .required()
+            .example("witness.example.com"),
             attribute("port", PORT, "").default("5403"),
             attribute(
                 "algorithm",
                 Values::Words(&["ffsplit", "lms"]),
-                "ffsplit: one vote for the larger partition or for one of two halves. lms (last man standing): a \
-                    single remaining node can continue.",
+                "With ffsplit, the quorum device gives one vote to the larger partition, or to one of two \
+                     equal halves. With lms (last man standing), even a single remaining node can keep quorum.",
             )
             .default("ffsplit"),
-            number("votes", "Default: set by the algorithm."),
+            number("votes", "The number of votes that the quorum device has. Default: determined by the algorithm."),
             attribute(
                 "tie_breaker",
                 Values::WordsOrNode(&["lowest", "highest"]),
-                "The half that continues if both are equal: lowest, highest or a node ID.",
+                "Which half continues if the cluster splits into equal halves: the one with the lowest node \
+                     ID (lowest), the highest node ID (highest), or the node ID that you enter.",
             )
             .default("lowest"),
             attribute(
@@ -682,13 +988,18 @@ pub const ELEMENTS: &[Element] = &[
                 "With \"on\" or \"required\", every node needs certificates. Create them with \
                     corosync-qdevice-net-certutil.",
             ),
-            attribute("timeout", Values::Milliseconds, "Time that corosync waits for the quorum device.")
-                .default("10000"),
+            attribute(
+                "timeout",
+                Values::Milliseconds,
+                "How long corosync waits for a response from the quorum device.",
+            )
+            .default("10000"),
             attribute("sync_timeout", Values::Milliseconds, "").default("30000"),
             attribute(
                 "heuristics",
                 Values::Words(&["sync", "on", "off"]),
-                "If the heuristics fail on a node, the node does not get the votes of the quorum device.",
+                "When the nodes run their heuristics (test programs). A node on which they fail does not get \
+                     the votes of the quorum device.",
             )
             .default("sync"),
         ],
@@ -697,22 +1008,26 @@ pub const ELEMENTS: &[Element] = &[
         "/cluster/qdevice/heuristic",
         "A program that must succeed for the node to get the votes of the quorum device.",
         &[
-            text("name", "Letters, digits, - and _.").required(),
-            text("program", "Full path and arguments.").required().example("/usr/bin/ping -c1 -w1 192.0.2.254"),
+            text("name", "The name of the heuristic. It can contain letters, digits, hyphens and underscores.")
+                .required(),
+            text("program", "The full path of the program, followed by its arguments.")
+                .required()
+                .example("/usr/bin/ping -c1 -w1 192.0.2.254"),
         ],
     )
     .repeats(),
     element(
         "/cluster/logging",
-        "Logging of all daemons. rgmanager logs to the journal and uses only syslog_priority and debug.",
+        "The log settings for all cluster daemons. rgmanager logs to the journal and uses only \
+             syslog_priority and debug.",
         &[TO_SYSLOG, SYSLOG_FACILITY, SYSLOG_PRIORITY, TO_LOGFILE, LOGFILE, LOGFILE_PRIORITY, DEBUG],
     ),
     element(
         "/cluster/logging/logging_daemon",
-        "Logging of one daemon. What is not set is taken from <logging>.",
+        "The log settings for one daemon. Settings that you omit here are taken from <logging>.",
         &[
             text("name", "corosync or rgmanager.").required(),
-            text("subsys", "A part of corosync, for example TOTEM."),
+            text("subsys", "The corosync subsystem that these settings apply to, for example TOTEM."),
             TO_SYSLOG,
             SYSLOG_FACILITY,
             SYSLOG_PRIORITY,
@@ -727,19 +1042,20 @@ pub const ELEMENTS: &[Element] = &[
         "/cluster/rm",
         "The services.",
         &[
-            switch("disabled", "The cluster runs no services."),
+            switch("disabled", "If this is on, the cluster does not run any services."),
             switch(
                 "central_processing",
-                "Treat the number in exclusive as a priority: a service is stopped if one with a higher \
-                    priority needs its node.",
+                "Treat the number in each service's exclusive attribute as a priority. The cluster stops a \
+                     service if a service with a higher priority needs its node.",
             ),
             attribute(
                 "log_level",
                 Values::Words(&["7", "6", "5", "4", "3", "2", "1", "0"]),
-                "As in RHEL 6. The priorities in <logging> take precedence.",
+                "The log level of rgmanager, from 0 (emergencies only) to 7 (everything). A priority that is \
+                     set specifically for rgmanager in <logging> takes precedence.",
             )
             .default("6"),
-            attribute("watchdog", Values::Path, "The watchdog resets the node if rgmanager hangs.")
+            attribute("watchdog", Values::Path, "The watchdog device that resets the node if rgmanager hangs.")
                 .example("/dev/watchdog"),
             attribute(
                 "quorum_loss_reboot",
@@ -750,13 +1066,15 @@ pub const ELEMENTS: &[Element] = &[
             attribute(
                 "start_alone_after",
                 Values::Duration,
-                "If one of two nodes boots alone, it starts the services with require_fencing=\"0\" after this time.",
+                "In a two-node cluster, how long a node that boots alone waits for the other node before it \
+                     starts the services that have require_fencing=\"0\".",
             )
             .default("30"),
             attribute(
                 "retry_starts",
                 Values::OnOff("1", "0"),
-                "0: as in RHEL 6, a service that failed to start on every node is not tried again after a pause.",
+                "If a service has failed to start on every node, the cluster tries again after a pause. If \
+                     this is off, it does not try again, as in RHEL 6.",
             )
             .default("1"),
             unused("log_facility", Values::Text, "rgmanager logs to the journal"),
@@ -768,96 +1086,181 @@ pub const ELEMENTS: &[Element] = &[
     element("/cluster/rm/failoverdomains", "The failover domains.", &[]),
     element(
         "/cluster/rm/failoverdomains/failoverdomain",
-        "The nodes that a service prefers.",
+        "A failover domain: the list of nodes on which a service should run, optionally with priorities. A \
+             service selects it with its domain attribute.",
         &[
-            text("name", "Upper and lower case are equal.").required(),
-            switch("ordered", "1: prefer the node with the lowest priority number."),
-            switch("restricted", "1: only these nodes can run the service."),
-            switch("nofailback", "1: a running service does not move to a better node."),
+            text("name", "The name of the failover domain, by which services refer to it. It is not case-sensitive.")
+                .required(),
+            switch(
+                "ordered",
+                "If set to 1, services prefer the online node with the lowest priority number. Otherwise, all \
+                 nodes of the domain are equally preferred.",
+            ),
+            switch(
+                "restricted",
+                "If set to 1, services can run only on the nodes of this domain. Otherwise, they can also run on \
+                 other nodes when no node of the domain is available.",
+            ),
+            switch(
+                "nofailback",
+                "If set to 1, a running service stays where it is when a node with a higher priority comes back \
+                 online.",
+            ),
         ],
     )
     .repeats(),
     element(
         "/cluster/rm/failoverdomains/failoverdomain/failoverdomainnode",
-        "One node of the domain.",
+        "A node that belongs to the failover domain. Add one such element for each node.",
         &[
-            text("name", "The name of a node.").required(),
-            attribute("priority", Values::Number { least: 0, most: 100 }, "1 is preferred to 100.").default("0"),
+            text("name", "The name of the node, as given in its clusternode element.").required(),
+            attribute(
+                "priority",
+                Values::Number { least: 0, most: 100 },
+                "The rank of this node in an ordered failover domain. Services prefer the node with the lowest \
+                 number, so 1 is preferred to 100.",
+            )
+            .default("0"),
         ],
     )
     .repeats(),
     element(
         "/cluster/rm/connectivity",
-        "A service moves to a node that reaches more connectivity targets. Replaces the ping nodes of Heartbeat.",
+        "Makes every node check whether it can reach routers or servers outside the cluster (connectivity \
+             targets), and moves services to a node that reaches more of them. This replaces the ping nodes of \
+             Heartbeat.",
         &[
             attribute(
                 "action",
                 Values::Words(&["move", "watch"]),
-                "watch: show the targets, but do not move services.",
+                "With move, services move away from a node that reaches fewer connectivity targets than \
+                     another node. With watch, the cluster only shows which targets each node reaches.",
             )
             .default("move"),
-            attribute("interval", Values::Duration, "Time between two checks of a target.").default("2"),
+            attribute(
+                "interval",
+                Values::Duration,
+                "How often each node checks whether it can reach a connectivity target.",
+            )
+            .default("2"),
             attribute(
                 "lost_after",
                 Values::Duration,
-                "A target that does not respond for this time is considered lost.",
+                "How long a connectivity target must fail to respond before the node treats it as unreachable.",
             )
             .default("10"),
             attribute(
                 "hold",
                 Values::Duration,
-                "A service moves only after the other node has reached more targets for this time.",
+                "How long another node must reach more connectivity targets than the current node before a \
+                     service moves there. The delay keeps a brief outage from moving services.",
             )
             .default("5"),
-            number("max_moves", "The maximum number of moves of a service within the window.").default("3"),
-            attribute("window", Values::Duration, "Time window for counting moves.").default("600"),
+            number(
+                "max_moves",
+                "How many times a service may move because of unreachable connectivity targets within the time \
+                 window. The limit keeps it from moving back and forth.",
+            )
+            .default("3"),
+            attribute(
+                "window",
+                Values::Duration,
+                "The period over which the moves of a service are counted toward the maximum number of moves \
+                 (max_moves).",
+            )
+            .default("600"),
         ],
     ),
     element(
         "/cluster/rm/connectivity/target",
-        "A router or server outside the cluster that all nodes should reach.",
+        "A connectivity target: a router or server outside the cluster that every node checks regularly, to \
+             test its own network connection.",
         &[
-            text("name", "A name that no other target has.").required(),
-            text("address", "IP addresses, separated by commas. One that responds is enough.")
-                .example("192.0.2.254"),
-            attribute("port", PORT, "Open a TCP connection to this port. Default: ping."),
+            text("name", "A unique name for this connectivity target.").required(),
+            text(
+                "address",
+                "The IP addresses of the connectivity target, separated by commas. The target is reachable if at \
+                 least one of them responds.",
+            )
+            .example("192.0.2.254"),
+            attribute(
+                "port",
+                PORT,
+                "If set, the nodes check the target by opening a TCP connection to this port. Otherwise, they \
+                 ping it.",
+            ),
             attribute(
                 "probe",
                 Values::Words(&["ping", "arp"]),
-                "arp: for a router in the same network that drops pings.",
+                "How the nodes check the target. Use arp for a router on the same network that does not \
+                     answer pings.",
             ),
-            text("command", "Instead of address: a shell command that must exit with 0 within the interval."),
-            text("user", "Runs the command. Default: root."),
+            text(
+                "command",
+                "A shell command that every node runs instead of checking an address. The check passes if the \
+                 command exits with status 0 within the check interval.",
+            ),
+            text("user", "The user account under which the check command runs. Default: root."),
             attribute(
                 "weight",
                 Values::Number { least: 1, most: u16::MAX as i64 },
-                "Makes the target a preference that counts this many times. Default for a command: 1.",
+                "The weight of this target: services prefer the node on which the targets that pass their \
+                     check have the highest total weight. A target without a weight has the weight 1.",
             ),
         ],
     )
     .repeats(),
-    element("/cluster/rm/resources", "Resources that services use by ref.", &[]),
-    element("/cluster/rm/service", "A service. It contains resources.", SERVICE).repeats(),
-    element("/cluster/rm/vm", "A virtual machine. It is a service without other resources.", MACHINE)
-        .repeats()
-        .others(OtherAttributes::OfMachine),
+    element(
+        "/cluster/rm/resources",
+        "Contains the shared resources. You define such a resource once here, and a service uses it by giving its \
+         name in a ref attribute.",
+        &[],
+    ),
+    element(
+        "/cluster/rm/service",
+        "A service: a set of resources, such as an IP address, a file system and a server, that run together on \
+         one node and move together.",
+        SERVICE,
+    )
+    .repeats(),
+    element(
+        "/cluster/rm/vm",
+        "A virtual machine that the cluster runs as a service of its own. It cannot contain other resources.",
+        MACHINE,
+    )
+    .repeats()
+    .others(OtherAttributes::OfMachine),
     element("/cluster/rm/service/require", REQUIRE, CONDITION).repeats(),
     element("/cluster/rm/service/prefer", PREFER, CONDITION).repeats(),
     element("/cluster/rm/vm/require", REQUIRE, CONDITION).repeats(),
     element("/cluster/rm/vm/prefer", PREFER, CONDITION).repeats(),
     element(
         "/cluster/rm/apart",
-        "The services run on different nodes if possible. A later name gives way to an earlier one.",
-        &[SERVICES, attribute("always", Values::OnOff("1", "0"), "1: they never share a node.").default("0")],
+        "A placement rule that runs the listed services on different nodes if possible. In a conflict, the \
+             service that is listed earlier takes precedence.",
+        &[
+            SERVICES,
+            attribute(
+                "always",
+                Values::OnOff("1", "0"),
+                "If set to 1, the services never share a node, even if one of them must stay stopped as a result.",
+            )
+            .default("0"),
+        ],
     )
     .repeats(),
-    element("/cluster/rm/together", "The services run on one node and move together.", &[SERVICES]).repeats(),
+    element(
+        "/cluster/rm/together",
+        "A placement rule that runs the listed services on the same node and moves them together.",
+        &[SERVICES],
+    )
+    .repeats(),
     without_effect("/cluster/quorumd", true, "quorum disks are no longer supported; use <qdevice> instead"),
     without_effect("/cluster/dlm", false, OF_DLM),
     without_effect("/cluster/gfs_controld", false, "GFS2 no longer needs its own daemon"),
     without_effect("/cluster/group", false, "groupd no longer exists"),
     without_effect("/cluster/clvmd", false, "use lvmlockd"),
-    without_effect("/cluster/uidgid", false, "use a file in /etc/corosync/uidgid.d").repeats(),
+    without_effect("/cluster/uidgid", false, "put this setting in a file in /etc/corosync/uidgid.d instead").repeats(),
     without_effect("/cluster/fence_xvmd", false, "fence_virtd is configured in /etc/fence_virt.conf"),
     without_effect("/cluster/rm/events", true, "event scripts are not supported"),
     without_effect("/cluster/rm/resource-defaults", true, "set the attribute on each resource instead"),

@@ -209,24 +209,25 @@ fn explain(verdict: TokenAdvice, conf: &Conf) -> Sentence {
         fast_detection::is_on(conf) && conf.nodes.iter().any(|node| fast_detection::power_devices(node).is_some());
     match verdict {
         TokenAdvice::Wait { virtual_machines: false } => {
-            sentence!("Advice on the token timeout is available when the nodes have been online for a day.")
+            sentence!("A token timeout can be recommended once the nodes have been online for a day.")
         }
         TokenAdvice::Wait { virtual_machines: true } => sentence!(
-            "Advice on the token timeout is available when the nodes have been online for two weeks, because the host \
-             of a virtual machine can pause it."
+            "A token timeout can be recommended once the nodes have been online for two weeks. Virtual \
+                 machines need this longer observation, because their host can pause them."
         ),
         TokenAdvice::Fits => sentence!("The current token timeout is suitable."),
         TokenAdvice::Shorter { token_ms } if detects_power_off && token_ms < fast_detection::TOKEN_MS_MIN => sentence!(
-            "A token timeout of {time} s is safe and speeds up the failover of a node that hangs. Below 1 s, fast \
-             failure detection is off, so the failover of a node that is switched off can take longer than now.",
+            "A token timeout of {time} s is safe and speeds up failover when a node hangs. However, fast \
+                 failure detection is disabled below 1 s, so failover can take longer than it does now when a \
+                 node loses power.",
             time = seconds(token_ms)
         ),
         TokenAdvice::Shorter { token_ms } => {
             sentence!("A token timeout of {time} s is safe and speeds up failover.", time = seconds(token_ms))
         }
         TokenAdvice::TooShort { token_ms } => sentence!(
-            "The token timeout is too short for these pauses: healthy nodes may be fenced. Use {time} s or find the \
-             cause.",
+            "The token timeout is too short for the measured pauses in cluster traffic, so healthy nodes may \
+                 be fenced. Increase it to {time} s, or find the cause of the pauses.",
             time = seconds(token_ms)
         ),
     }
@@ -278,7 +279,7 @@ mod tests {
             ));
             let detection = Detection::new(&conf.unwrap(), &[("a".into(), Some(&record(14, pause_ms)))]);
             let advice = detection.explanation[2].as_str();
-            assert_eq!(advice.contains("fast failure detection is off"), warns, "{advice}");
+            assert_eq!(advice.contains("fast failure detection is disabled"), warns, "{advice}");
         }
     }
 

@@ -141,18 +141,20 @@ impl Breach<'_> {
         match self {
             Self::Unmet(condition) => {
                 sentence!(
-                    "{name} does not have {condition}, which the service requires",
+                    "{name} does not have the node attribute {condition}, which the service requires",
                     name,
                     condition = condition.text()
                 )
             }
-            Self::Apart(other) => sentence!("{name} runs {other}, which must run on another node", name, other),
+            Self::Apart(other) => {
+                sentence!("{name} runs {other}, which must not share a node with this service", name, other)
+            }
             Self::Full { dimension, needed, free } => free_amount(name, dimension, needed, free),
             Self::Together(other) => {
-                sentence!("the service runs together with {other}, which is not on {name}", other, name)
+                sentence!("the service must run on the same node as {other}, which is not on {name}", other, name)
             }
             Self::Stranded(other) => {
-                sentence!("the service runs together with {other}, which {name} cannot run", other, name)
+                sentence!("the service must run on the same node as {other}, which cannot run on {name}", other, name)
             }
         }
     }
@@ -199,7 +201,13 @@ pub fn tests(conf: &Conf, service: &Service, node: NodeId, usage: &dyn Usage) ->
         push(RuleKind::Together, TestOutcome::Passes, sentence!("{name} runs {other}", name, other));
     }
     for condition in &service.rules.prefer {
-        let lacks = || sentence!("{name} does not have {condition}", name, condition = condition.text());
+        let lacks = || {
+            sentence!(
+                "{name} does not have the preferred node attribute {condition}",
+                name,
+                condition = condition.text()
+            )
+        };
         push(
             RuleKind::Prefer,
             TestOutcome::Told,
@@ -210,7 +218,7 @@ pub fn tests(conf: &Conf, service: &Service, node: NodeId, usage: &dyn Usage) ->
         push(
             RuleKind::Apart,
             TestOutcome::Told,
-            sentence!("{name} runs {other}, which should run on another node", name, other),
+            sentence!("{name} runs {other}, which should not share a node with this service", name, other),
         );
     }
     // Two rules can name the same pair.

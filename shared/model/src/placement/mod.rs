@@ -119,7 +119,7 @@ impl RatingReason {
     pub fn sentence(self) -> Sentence {
         match self {
             Self::Offline => sentence!("is offline"),
-            Self::NoDomain => sentence!("no failover domain, all nodes are equal"),
+            Self::NoDomain => sentence!("the service has no failover domain, so no node is preferred"),
             Self::DomainOffline => {
                 sentence!("no node of the failover domain is online, so any node can run the service")
             }

@@ -41,9 +41,14 @@ pub fn score<'a>(service: &'a Service, node: NodeId, usage: &dyn Usage) -> Resul
 pub fn test(service: &Service, (node, name): (NodeId, &NodeName), usage: &dyn Usage) -> Option<Test> {
     service.promoted.first()?;
     let (outcome, why) = match score(service, node, usage) {
-        Ok(score) => {
-            (TestOutcome::Passes, sentence!("the agent gives {name} the promotion score {score}", name, score))
-        }
+        Ok(score) => (
+            TestOutcome::Passes,
+            sentence!(
+                "the resource agent rates {name} as a candidate for primary with a promotion score of {score}",
+                name,
+                score
+            ),
+        ),
         // A primary that was taken over stays without a score.
         Err(it @ PromotionObstacle::NoScore(_)) if usage.runs(node, &service.name) => {
             (TestOutcome::Told, it.sentence(name))
@@ -63,10 +68,19 @@ impl PromotionObstacle<'_> {
             ),
             Self::NotRunning => sentence!("{name} has no running instance to promote", name),
             Self::NoScore(instance) => {
-                sentence!("the agent of {instance} has given {name} no promotion score", instance, name)
+                sentence!(
+                    "the resource agent of {instance} has not set a promotion score for {name}, so that node \
+                     cannot become the primary",
+                    instance,
+                    name
+                )
             }
             Self::Negative(instance) => {
-                sentence!("the agent of {instance} forbids a promotion on {name}", instance, name)
+                sentence!(
+                    "the resource agent of {instance} does not allow {name} to become the primary",
+                    instance,
+                    name
+                )
             }
         }
     }

@@ -371,9 +371,13 @@ impl Test {
             ),
             Self::WithoutFencing { waits_for: Some(reason) } => reason.sentence(),
             Self::WithoutFencing { waits_for: None } => {
-                sentence!("the service fails over when its owner no longer answers for the floating IP")
+                sentence!(
+                    "the service fails over when the node that runs it stops answering on the floating IP address"
+                )
             }
-            Self::StartedAlone => sentence!("this node has started alone; the service runs without quorum"),
+            Self::StartedAlone => {
+                sentence!("this node started without the other nodes, so the service runs without quorum")
+            }
             Self::Enabled { disabled: true, autostart: true } => {
                 sentence!("the service is disabled (to enable: clusvcadm -e)")
             }
@@ -391,7 +395,7 @@ impl Test {
             Self::Locked { locked: false } => sentence!("services are not locked"),
             Self::Request { request } => {
                 sentence!(
-                    "{verb} requested by {origin} is running",
+                    "a request from {origin} ({verb}) is in progress",
                     verb = request.command.verb(),
                     origin = request.origin
                 )
@@ -414,8 +418,8 @@ impl Test {
             Self::Dependency { on, started: false } => {
                 sentence!("the service depends on {on}, which is not running", on)
             }
-            Self::Restarts { used, allowed: 0 } => sentence!("{used} used, no limit", used),
-            Self::Restarts { used, allowed } => sentence!("{used} of {allowed} used", used, allowed),
+            Self::Restarts { used, allowed: 0 } => sentence!("restarts so far: {used} (no limit)", used),
+            Self::Restarts { used, allowed } => sentence!("{used} of {allowed} allowed restarts used", used, allowed),
             Self::LastFailure { failure } => failure.with_node(),
             Self::Member { member: true, leaving: true, .. } => sentence!("is leaving the cluster"),
             Self::Member { member: true, standby: true, .. } => {
@@ -455,7 +459,9 @@ impl Test {
             }
             Self::Rule { why, .. } => why.clone(),
             Self::Tried => sentence!("the service just failed to start there"),
-            Self::Avoided => sentence!("the service just moved away from this node, which is now the last choice"),
+            Self::Avoided => {
+                sentence!("the service has just moved away from this node, so this node is now the last choice")
+            }
             Self::Wanted => sentence!("this node was requested"),
             Self::Database { why } if why.has_no_data() => sentence!(
                 "{why} (bring the data back, restore PostgreSQL with ccs --restoredatabase, or run clusvcadm --start-empty)",
@@ -471,12 +477,15 @@ impl Test {
             Self::Targets { lost, .. } => sentence!("does not reach {targets}", targets = lost.join(", ")),
             Self::TargetMoves { moves, allowed } if moves >= allowed => {
                 sentence!(
-                    "{moves} of {allowed} used; the service stays here until the oldest move expires",
+                    "{moves} of {allowed} allowed moves used; the service stays on this node until the oldest \
+                         move is outside the time window",
                     moves,
                     allowed
                 )
             }
-            Self::TargetMoves { moves, allowed } => sentence!("{moves} of {allowed} used", moves, allowed),
+            Self::TargetMoves { moves, allowed } => {
+                sentence!("{moves} of {allowed} allowed moves used", moves, allowed)
+            }
         }
     }
 }
@@ -491,7 +500,7 @@ fn quorum_check(quorate: Option<bool>, votes: Option<u32>, votes_expected: Optio
             sentence!("this partition has no quorum ({votes} of {expected} votes); start more nodes", votes, expected)
         }
         (Some(false), None) => sentence!("this partition has no quorum; start more nodes"),
-        (None, _) => sentence!("waiting for the vote count"),
+        (None, _) => sentence!("waiting for the number of quorum votes to be reported"),
     }
 }
 

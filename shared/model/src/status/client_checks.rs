@@ -124,7 +124,7 @@ impl Reaction {
     /// What happens next, as a full sentence.
     pub fn sentence(self) -> Sentence {
         match self {
-            Self::Recover => sentence!("If the failure lasts, the cluster recovers the service."),
+            Self::Recover => sentence!("If the client check keeps failing, the cluster recovers the service."),
             Self::NeverPassed => {
                 sentence!(
                     "The service is not restarted, because the client check has not passed since the service started."

@@ -79,8 +79,8 @@ pub fn only_copy_refusal(node: &NodeName, service: &ServiceName) -> (Sentence, S
     (
         sentence!("{node} may have the only copy of the database {name}", node, name),
         sentence!(
-            "keep {node} until another instance is up to date. If its data is lost, enable {name}, and first accept \
-             the loss as clustat --problems shows",
+            "keep {node} until another database instance is up to date. If the data on that node is lost, \
+                 accept the loss as described by clustat --problems, then enable {name}",
             node,
             name
         ),
@@ -338,20 +338,32 @@ impl DatabaseReason {
     pub fn sentence(&self) -> Sentence {
         let nodes = self.nodes().iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
         match self {
-            Self::FirstStart { .. } => sentence!("the first start of the database needs {nodes}", nodes),
-            Self::NewerRecord { .. } => sentence!("the database may have continued on {nodes}", nodes),
+            Self::FirstStart { .. } => {
+                sentence!("the database is waiting for {nodes} before it starts for the first time", nodes)
+            }
+            Self::NewerRecord { .. } => {
+                sentence!("the database may have kept running on {nodes}, so newer data may exist there", nodes)
+            }
             Self::MissingCopies { has_no_data: true, .. } => {
                 sentence!("the database had data before, but no online node has that data")
             }
-            Self::MissingCopies { .. } => sentence!("the last commits may be only on {nodes}", nodes),
+            Self::MissingCopies { .. } => {
+                sentence!("the latest committed transactions may exist only on {nodes}", nodes)
+            }
             Self::Reports { .. } => sentence!("the database is still starting on {nodes}", nodes),
             Self::OldPrimary { node } => sentence!("the previous primary on {node} has not stopped yet", node),
-            Self::Saving { .. } => sentence!("the roles of the instances are not saved yet on {nodes}", nodes),
-            Self::TooFewMembers => sentence!("rgmanager runs on too few nodes to change the roles of the instances"),
-            Self::NoCurrentCopy { commits_wait: true } => sentence!("commits wait for a replica, and none is left"),
+            Self::Saving { .. } => {
+                sentence!("the database roles (primary and replica) have not been saved on {nodes} yet", nodes)
+            }
+            Self::TooFewMembers => {
+                sentence!("rgmanager is running on too few nodes to change the database roles (primary and replica)")
+            }
+            Self::NoCurrentCopy { commits_wait: true } => {
+                sentence!("database commits must be confirmed by a replica, but no replica is available")
+            }
             Self::NoCurrentCopy { .. } => sentence!("no suitable node has an up-to-date instance of the database"),
             Self::PrimaryStopped => sentence!("the primary of its database is not running"),
-            Self::Settings => sentence!("changed database settings need a restart"),
+            Self::Settings => sentence!("the database must restart to apply its changed settings"),
             Self::CopiesChanged { unwritable: None } => sentence!("the state of a database instance changed"),
             Self::CopiesChanged { unwritable: Some(node) } => sentence!("the primary on {node} cannot write", node),
             Self::StandbyReady { node } => sentence!("the replica on {node} can answer queries", node),

@@ -260,7 +260,10 @@ impl ClusterStatus {
         let mut all = Vec::new();
         let is_unfenced = |node: &&NodeName| self.evidence.as_ref().is_none_or(|it| it.fences(node).is_none());
         if let Some(node) = service.owner.as_ref().filter(|_| evidence.misses_hanging_owner).filter(is_unfenced) {
-            all.push(sentence!("{node} hangs and its kernel still answers, which only a client check detects", node));
+            all.push(sentence!(
+                "{node} hangs while its kernel still responds on the network, which only a client check can detect",
+                node
+            ));
         }
         // A failover goes to the best standby whatever its checks say, and continues only if the start fails there.
         for NodeTrial { node, .. } in evidence.standbys.iter().take_while(|it| it.node != trial.node) {

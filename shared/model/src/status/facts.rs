@@ -377,7 +377,9 @@ impl Reason {
                 let policy = policy.name();
                 sentence!("its recovery policy is {policy}", policy)
             }
-            Self::ConfChanged { version } => sentence!("configuration version {version} changed it", version),
+            Self::ConfChanged { version } => {
+                sentence!("its settings changed in configuration version {version}", version)
+            }
             Self::Removed => sentence!("it was removed from the configuration"),
             Self::NotQuorate => sentence!("the cluster has no quorum"),
             Self::FencingPending { nodes } => sentence!("{nodes} must be fenced first", nodes = join(nodes)),
@@ -386,7 +388,7 @@ impl Reason {
                 sentence!("it failed to start on {nodes}", nodes = join(tried))
             }
             Self::NoNodeLeft { tried, after_start: true } => {
-                sentence!("it kept failing right after its start on {nodes}", nodes = join(tried))
+                sentence!("it repeatedly failed right after starting on {nodes}", nodes = join(tried))
             }
             Self::ExclusiveConflict { rival: Some(rival) } if rival.anywhere => {
                 sentence!(
@@ -422,11 +424,11 @@ impl Reason {
             }
             Self::NodeLost { node } => sentence!("{node} stopped responding", node),
             Self::Database { why } => why.sentence(),
-            Self::Excluded { why } => sentence!("it fits on no node ({why})", why),
-            Self::After { service } => sentence!("it starts after {service}, which is starting", service),
-            Self::GivesWay { service } => sentence!("it is kept apart from {service}", service),
-            Self::Together { service } => sentence!("it is kept together with {service}", service),
-            Self::Demoted { node } => sentence!("its agent no longer allows the primary on {node}", node),
+            Self::Excluded { why } => sentence!("no node can run it ({why})", why),
+            Self::After { service } => sentence!("it is waiting for {service} to finish starting", service),
+            Self::GivesWay { service } => sentence!("it is kept apart from {service} by a placement rule", service),
+            Self::Together { service } => sentence!("a placement rule keeps it on the same node as {service}", service),
+            Self::Demoted { node } => sentence!("its resource agent no longer allows {node} to be the primary", node),
             Self::Unsuitable { node } => sentence!("{node} does not have an attribute that the service requires", node),
             // The rule chose the node, not an operator.
             Self::Placed { because, placement: Placement::Requested, .. } if because.is_move_by_rule() => {
@@ -448,10 +450,14 @@ impl Reason {
                     Placement::FewestServices => sentence!("runs the fewest services"),
                     Placement::LowestId => sentence!("has the lowest node ID of equally suitable nodes"),
                     Placement::SameNode => sentence!("ran it before"),
-                    Placement::Together => sentence!("can also run the services that are kept together with it"),
+                    Placement::Together => {
+                        sentence!("can also run the services that must share a node with this service")
+                    }
                     Placement::Promotion => sentence!("has the highest promotion score"),
-                    Placement::Prefer => sentence!("has an attribute that it prefers"),
-                    Placement::Apart => sentence!("runs the fewest services that are kept apart from it"),
+                    Placement::Prefer => sentence!("has a node attribute that the service prefers"),
+                    Placement::Apart => {
+                        sentence!("runs the fewest services that should not share a node with this service")
+                    }
                 };
                 sentence!("{because}; {node} {why}", because = because.sentence(), node, why)
             }

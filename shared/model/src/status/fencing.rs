@@ -39,8 +39,8 @@ impl FencingStatus {
     pub fn advice_with_fencing(&self, name: &NodeName, member: Membership) -> Sentence {
         if self.has_no_method && self.step == FencingStep::Waiting {
             return sentence!(
-                "The cluster waits for {name}, which has no fence method. If it will not return, make sure that it is \
-                    off and run: fence_ack_manual {name}",
+                "{name} has no fence method, so the cluster is waiting for it to rejoin. If it will not come \
+                     back, make sure that it is off and run: fence_ack_manual {name}",
                 name
             );
         }
@@ -51,13 +51,18 @@ impl FencingStatus {
     pub fn advice_without_fencing(&self, name: &NodeName) -> Sentence {
         let is_blocked = matches!(self.step, FencingStep::NoMethod | FencingStep::NoQuorum | FencingStep::Unwitnessed);
         if is_blocked || self.has_no_method {
-            sentence!("No service waits for fencing. Power on {name} or repair its network; it then rejoins.", name)
+            sentence!(
+                "No service is waiting for this node to be fenced. Power on {name} or repair its network, and it \
+                 will rejoin the cluster.",
+                name
+            )
         } else if let Some(last) = self.last.as_ref().filter(|last| !last.succeeded) {
             last.with_password_advice(sentence!(
-                "No service waits for fencing, but it has failed. Check the fence device and its login."
+                "Fencing failed, but no service is waiting for it. Check the fence device and its login \
+                     credentials."
             ))
         } else {
-            sentence!("No action needed: {name} will be fenced, and no service waits for that.", name)
+            sentence!("No action needed: {name} will be fenced, and no service is held up in the meantime.", name)
         }
     }
 }

@@ -47,7 +47,7 @@ impl AddressReason {
         match self {
             Self::OwnerSilent => sentence!("{node} stopped responding and no longer answers for the floating IP", node),
             Self::OwnerHangs => sentence!("{node} stopped responding and no longer serves clients", node),
-            Self::Yielded => sentence!("{node} also runs it, and takes precedence", node),
+            Self::Yielded => sentence!("{node} is also running the service and takes precedence", node),
             Self::Probing => {
                 sentence!("the cluster is checking whether {node} still answers for the floating IP", node)
             }
@@ -57,7 +57,8 @@ impl AddressReason {
             Self::NoCarrier => sentence!("{node} has no working link to the network of the floating IP", node),
             Self::NoTargets => sentence!("{node} reaches none of the service's connectivity targets", node),
             Self::OwnerNotHeard => sentence!(
-                "{node} gets no ARP or neighbor replies from the active node, so it cannot detect a failure",
+                "{node} receives no ARP or IPv6 neighbor replies from the node that runs the service, so it \
+                     cannot detect when that node fails",
                 node
             ),
         }

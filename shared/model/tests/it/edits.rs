@@ -117,25 +117,25 @@ fn object_in_use_cannot_be_removed() {
         (
             r#"{"edit":"remove-node","name":"node1.example.com"}"#,
             expect![[r#"
-            refused: node node1.example.com is used by failover domain prefer1; remove it there first
+            refused: node node1.example.com is still used by failover domain prefer1; remove those references first
         "#]],
         ),
         (
             r#"{"edit":"remove-fence-device","name":"ilo-node2"}"#,
             expect![[r#"
-            refused: fence device ilo-node2 is used by node node2.example.com; remove it there first
+            refused: fence device ilo-node2 is still used by node node2.example.com; remove those references first
         "#]],
         ),
         (
             r#"{"edit":"remove-domain","name":"PREFER1"}"#,
             expect![[r#"
-            refused: failover domain PREFER1 is used by service:web; remove it there first
+            refused: failover domain PREFER1 is still used by service:web; remove those references first
         "#]],
         ),
         (
             r#"{"edit":"remove-resource","kind":"fs","name":"webdata"}"#,
             expect![[r#"
-            refused: resource fs:webdata is used by service:web; remove it there first
+            refused: resource fs:webdata is still used by service:web; remove those references first
         "#]],
         ),
     ] {
@@ -145,14 +145,14 @@ fn object_in_use_cannot_be_removed() {
         "virtual-machines.conf",
         &[r#"{"edit":"remove-service","name":"vm:guest1"}"#],
         &expect![[r#"
-        refused: service vm:guest1 is used by vm:guest2; remove it there first
+        refused: service vm:guest1 is still used by vm:guest2; remove those references first
     "#]],
     );
     check(
         "virtual-machines.conf",
         &[r#"{"edit":"remove-fence-device","name":"scsi"}"#],
         &expect![[r#"
-            refused: fence device scsi is used by node kvm1, node kvm2, node kvm3; remove it there first
+            refused: fence device scsi is still used by node kvm1, node kvm2, node kvm3; remove those references first
         "#]],
     );
 }

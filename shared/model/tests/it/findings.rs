@@ -104,7 +104,7 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == luci-one-line.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 11 s
+            no token timeout is set, so the RHEL 6 default of 10 s applies: a failed node is detected after about 11 s
             → set token="3000" in <totem> to detect a failed node three times as fast
         2:58 warning node-not-fenced /cluster/clusternodes/clusternode[@name='x1']
             node x1 has no fence method: if it fails, its services stay down until an administrator confirms that the node is off
@@ -115,7 +115,7 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == many-types.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            no token timeout is set, so the RHEL 6 default of 10 s applies: a failed node is detected after about 21 s
             → set token="3000" in <totem> to detect a failed node three times as fast
         11:78 info attribute-ignored /cluster/rm/resources/apache[@name='www']/@shutdown_wait
             shutdown_wait of <apache> has no effect
@@ -149,7 +149,7 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == nasty-format.conf
         4:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            no token timeout is set, so the RHEL 6 default of 10 s applies: a failed node is detected after about 21 s
             → set token="3000" in <totem> to detect a failed node three times as fast
         10:15 warning node-not-fenced /cluster/clusternodes/clusternode[@name='n1']
             node n1 has no fence method: if it fails, its services stay down until an administrator confirms that the node is off
@@ -169,14 +169,14 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == nfs.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            no token timeout is set, so the RHEL 6 default of 10 s applies: a failed node is detected after about 21 s
             → set token="3000" in <totem> to detect a failed node three times as fast
         16:25 info attribute-ignored /cluster/rm/service[@name='nfs']/@nfslock
             nfslock of <service> has no effect
-            → exports release their locks when they stop; an nfsserver resource moves client locks along
+            → NFS exports release their locks when they stop, and an nfsserver resource moves the clients' locks to the new node
         16:37 info attribute-ignored /cluster/rm/service[@name='nfs']/@nfs_client_cache
             nfs_client_cache of <service> has no effect
-            → export checks query the kernel directly and need no caching
+            → the status checks of NFS exports query the kernel directly, so no cache is needed
 
         == qdisk-and-logging.conf
         3:9 warning expected-votes-differ /cluster/cman/@expected_votes
@@ -184,7 +184,7 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
             → remove expected_votes; it is calculated from the nodes' votes
         3:28 info attribute-ignored /cluster/cman/@quorum_dev_poll
             quorum_dev_poll of <cman> has no effect
-            → cman no longer exists
+            → this is a setting of cman, which no longer exists
         4:5 info no-effect /cluster/cman/multicast
             <multicast> has no effect
             → knet sends to each node directly; multicast is not used
@@ -199,7 +199,7 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
             → the lock manager is configured in /etc/dlm/dlm.conf
         15:3 info no-effect /cluster/uidgid
             <uidgid> has no effect
-            → use a file in /etc/corosync/uidgid.d
+            → put this setting in a file in /etc/corosync/uidgid.d instead
         17:5 warning single-failure /cluster/clusternodes/clusternode[@name='q1']
             if q1 fails, all services stop: the other nodes have 2 votes, but quorum needs 3
             → remove expected_votes; it is calculated from the nodes' votes
@@ -208,11 +208,11 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
             → to move passwords to a root-only file on each node, use luci (Fence devices) or ccs --movesecrets
         24:7 info attribute-ignored /cluster/rm/@status_poll_interval
             status_poll_interval of <rm> has no effect
-            → each resource is checked at the intervals of its agent
+            → each resource is checked at the intervals that its resource agent defines
 
         == service-in-resources.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            no token timeout is set, so the RHEL 6 default of 10 s applies: a failed node is detected after about 21 s
             → set token="3000" in <totem> to detect a failed node three times as fast
         4:9 warning node-not-fenced /cluster/clusternodes/clusternode[@name='s1']
             node s1 has no fence method: if it fails, its services stay down until an administrator confirms that the node is off
@@ -232,36 +232,36 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
             cluster.conf contains 3 plain-text passwords
             → to move passwords to a root-only file on each node, use luci (Fence devices) or ccs --movesecrets
         45:7 warning domain-empty /cluster/rm/failoverdomains/failoverdomain[@name='anywhere']
-            failover domain anywhere has no nodes and no effect
+            failover domain anywhere has no nodes, so it has no effect
             → add nodes or remove the domain
         48:7 info kind-note /cluster/rm/resources/lvm[@name='vg_data']
             <lvm> differs from RHEL 6
             → volumes are activated with tags; set volume_list in lvm.conf on every node, or use vg_access_mode="system_id"
         55:106 info attribute-ignored /cluster/rm/service[@name='postgres']/@nfslock
             nfslock of <service> has no effect
-            → exports release their locks when they stop; an nfsserver resource moves client locks along
+            → NFS exports release their locks when they stop, and an nfsserver resource moves the clients' locks to the new node
 
         == two-node-apache.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 11 s
+            no token timeout is set, so the RHEL 6 default of 10 s applies: a failed node is detected after about 11 s
             → set token="3000" in <totem> to detect a failed node three times as fast
         23:95 info secret-plain /cluster/fencedevices/fencedevice[@name='ilo-node1']/@passwd
             cluster.conf contains 2 plain-text passwords
             → to move passwords to a root-only file on each node, use luci (Fence devices) or ccs --movesecrets
         34:53 info attribute-ignored /cluster/rm/resources/ip[@address='192.168.1.100/24']/@sleeptime
             sleeptime of <ip> has no effect
-            → stop no longer waits after the address is removed
+            → the cluster no longer pauses after it removes the address
 
         == vendor-elements.conf
         3:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            no token timeout is set, so the RHEL 6 default of 10 s applies: a failed node is detected after about 21 s
             → set token="3000" in <totem> to detect a failed node three times as fast
         3:46 info attribute-unknown /cluster/@acme:owner
             unknown attribute acme:owner of <cluster>; it has no effect
             → no action needed
         4:3 info unknown-element /cluster/acme:inventory
             unknown element <acme:inventory>
-            → it is kept but has no effect
+            → it stays in the file, but the cluster ignores it
         7:5 warning node-not-fenced /cluster/clusternodes/clusternode[@name='v1']
             node v1 has no fence method: if it fails, its services stay down until an administrator confirms that the node is off
             → add a fence device and a method for the node
@@ -280,12 +280,12 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
 
         == virtual-machines.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            no token timeout is set, so the RHEL 6 default of 10 s applies: a failed node is detected after about 21 s
             → set token="3000" in <totem> to detect a failed node three times as fast
 
         == windows-line-ends.conf
         2:1 info token-default /cluster
-            no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about 21 s
+            no token timeout is set, so the RHEL 6 default of 10 s applies: a failed node is detected after about 21 s
             → set token="3000" in <totem> to detect a failed node three times as fast
         4:5 warning node-not-fenced /cluster/clusternodes/clusternode[@name='w1']
             node w1 has no fence method: if it fails, its services stay down until an administrator confirms that the node is off
@@ -392,7 +392,7 @@ fn faults_of_the_cluster_and_its_nodes_are_found() {
 
             <cman/> ⇒ <cman expected_votes='1'/>
             2:7 error expected-votes-low /cluster/cman/@expected_votes
-                with expected_votes="1", 1 of 3 votes are enough: after a network failure, both halves of the cluster run all services
+                with expected_votes="1", 1 of 3 votes are enough for quorum, so after a network failure both halves of the cluster could run all services
                 → remove expected_votes; it is calculated from the nodes' votes
 
             <cman/> ⇒ <cman expected_votes='9'/>
@@ -403,7 +403,7 @@ fn faults_of_the_cluster_and_its_nodes_are_found() {
             <cman/> ⇒ <cman/><cman/>
             2:8 error element-duplicate /cluster/cman[2]
                 <cman> appears more than once
-                → move everything into the first one
+                → merge the duplicate elements into the first one
 
             <cman/> ⇒ <cman transport='udpu'/>
             2:7 info transport-ignored /cluster/cman/@transport
@@ -417,7 +417,7 @@ fn faults_of_the_cluster_and_its_nodes_are_found() {
 
             nodeid='1'> ⇒ nodeid='1'><altname name='n1-hb'/>
             3:1 error altname-missing /cluster/clusternodes
-                nodes with an altname: 1, without: 2
+                only some nodes have an altname (1 with one, 2 without)
                 → the second link needs an address on every node: add the missing altnames
         "#]],
     );
@@ -542,7 +542,7 @@ fn faults_of_domains_and_services_are_found() {
             <failoverdomainnode name='n1' priority='1'/> ⇒ <failoverdomainnode name='n9' priority='1'/>
             10:78 error unknown-reference /cluster/rm/failoverdomains/failoverdomain[@name='east']/failoverdomainnode[@name='n9']/@name
                 node n9 does not exist
-                → add the node to the cluster or remove it here; did you mean n1?
+                → add the node to the cluster, or remove it from this failover domain; did you mean n1?
 
             <failoverdomainnode name='n1' priority='1'/> ⇒ <failoverdomainnode name='n1' priority='1'/><failoverdomainnode name='n1' priority='2'/>
             10:122 error name-duplicate /cluster/rm/failoverdomains/failoverdomain[@name='east']/failoverdomainnode[@name='n1'][2]/@name
@@ -701,7 +701,7 @@ fn faults_of_resources_are_found() {
             <ip ref='10.0.0.1/24'/> ⇒ <ip ref='10.0.0.1/24'><nfsexport name='e'/></ip>
             12:57 error nesting-forbidden /cluster/rm/service[@name='web']/ip[@ref='10.0.0.1/24']/nfsexport[@name='e']
                 <nfsexport> is not allowed inside <ip>
-                → move it next to it, or into the file system
+                → move the inner element up one level, or into the file system resource
 
             <ip ref='10.0.0.1/24'/> ⇒ <nfsclient name='c' target='*'/>
             12:35 error attribute-missing /cluster/rm/service[@name='web']/nfsclient[@name='c']
@@ -731,7 +731,7 @@ fn faults_of_resources_are_found() {
             </rm> ⇒ <service name='b'><ip ref='10.0.0.1/24'/></service></rm>
             13:19 error shared-by-services /cluster/rm/service[@name='b']/ip[@ref='10.0.0.1/24']
                 service:web and service:b use the same address 10.0.0.1
-                → use it in one service only; service:b does not start while service:web is enabled
+                → use it in only one of the services; as long as service:web is enabled, service:b will not start
 
             </rm> ⇒ <vm name='g'><ip address='10.0.0.7'/></vm></rm>
             13:14 error nesting-forbidden /cluster/rm/vm[@name='g']/ip[@address='10.0.0.7']
@@ -788,7 +788,7 @@ fn ineffective_marks_are_reported() {
                 → define it separately in each service, or remove __independent_subtree
             12:112 error shared-by-services /cluster/rm/service[@name='b']/ip[@ref='10.0.0.1/24']
                 service:web and service:b use the same address 10.0.0.1
-                → use it in one service only; service:b does not start while service:web is enabled
+                → use it in only one of the services; as long as service:web is enabled, service:b will not start
 
             <ip ref='10.0.0.1/24'/></service> ⇒ <ip ref='10.0.0.1/24' __independent_subtree='1' __max_restarts='3'/></service>
             12:83 warning isolation-ignored /cluster/rm/service[@name='web']/ip[@ref='10.0.0.1/24']/@__max_restarts
@@ -840,12 +840,12 @@ fn obsolete_service_attributes_are_reported() {
             domain='east' ⇒ nfslock='1'
             12:21 info attribute-ignored /cluster/rm/service[@name='web']/@nfslock
                 nfslock of <service> has no effect
-                → exports release their locks when they stop; an nfsserver resource moves client locks along
+                → NFS exports release their locks when they stop, and an nfsserver resource moves the clients' locks to the new node
 
             domain='east' ⇒ nfs_client_cache='yes'
             12:21 info attribute-ignored /cluster/rm/service[@name='web']/@nfs_client_cache
                 nfs_client_cache of <service> has no effect
-                → export checks query the kernel directly and need no caching
+                → the status checks of NFS exports query the kernel directly, so no cache is needed
 
             domain='east' ⇒ nfslock='0' nfs_client_cache='0' hardrecovery='1' priority='0'
 

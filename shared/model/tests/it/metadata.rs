@@ -220,15 +220,15 @@ fn values_are_checked_and_a_secret_is_not_repeated() {
     );
     let fence = parse(AgentClass::Fence, FENCE).unwrap();
     expect![[r#"
-        hint ipaddr is an older name; give ip instead
-        hint port is an older name; give plug instead"#]]
+        hint ipaddr is an old name for this parameter; use ip instead
+        hint port is an old name for this parameter; use plug instead"#]]
     .assert_eq(&complaints(&fence, &[("ipaddr", "10.0.0.1"), ("port", "1"), ("power_timeout", "1.5")]).join("\n"));
     expect!["fault port is the old name of plug: set only one of them"]
         .assert_eq(&complaints(&fence, &[("ip", "10.0.0.1"), ("plug", "1"), ("port", "1")]).join("\n"));
     // A resource agent decides itself which name takes precedence.
     assert_eq!(
         complaints(&schema, &[("config", "/a"), ("root", "/a"), ("ip", "::1")]),
-        ["hint root is an older name; give config instead"]
+        ["hint root is an old name for this parameter; use config instead"]
     );
 }
 

@@ -125,7 +125,11 @@ fn changes_of_project(
             .map(|volumes| sentence!("Move these volumes into {path}: {volumes}", path, volumes)),
         store::backup_text(application),
         listed(&needed).map(|names| {
-            sentence!("Start these containers, and move the service if they keep failing (needed=): {names}", names)
+            sentence!(
+                "Start these required containers, and move the service to another node if they keep failing \
+                 (needed=): {names}",
+                names
+            )
         }),
         listed(started.difference(&needed)).map(|names| {
             sentence!("Start these containers, and restart them only as the Compose file specifies: {names}", names)
@@ -152,7 +156,7 @@ fn changes(wanted: &ApplicationSpec, survey: &Survey) -> Vec<Sentence> {
     );
     let names = listed(survey.projects().map(|it| &it.application.project)).unwrap_or_default();
     all.push(match (wanted.joins, survey.others.is_empty()) {
-        (true, _) => sentence!("Add {names} to the service {name}, whose containers keep running", names, name),
+        (true, _) => sentence!("Add {names} to the service {name}; its existing containers keep running", names, name),
         (false, true) => match wanted.probe_port.filter(|_| address.is_empty()) {
             Some(port) => sentence!("Start the project as the service {name} with the probe port {port}", name, port),
             None => sentence!("Start the project as the service {name} at {address}", name, address),
@@ -167,7 +171,8 @@ async fn owner(cluster: &dyn Cluster, service: &ServiceName) -> Result<NodeName>
     let view = cluster.view().await;
     let name = service.bare();
     let own = view.require_live()?.service(service).filter(|own| own.state == ServiceState::Started && !own.frozen);
-    let text = || sentence!("{name} must run, and must not be frozen, while a project joins it", name);
+    let text =
+        || sentence!("a Compose project can be added to {name} only while the service is running and not frozen", name);
     own.and_then(|own| own.owner.clone()).ok_or_else(|| Failure::refused(text()))
 }
 
@@ -359,7 +364,7 @@ async fn require_no_version_pending(cluster: &dyn Cluster) -> Result<()> {
         |it: &NodeStatus| it.fencing.is_none() && it.alarms.iter().all(|it| it.kind != AlarmKind::ChangeWaits);
     match cluster.view().await.live() {
         Some(status) if status.quorum.quorate && status.nodes.iter().all(is_calm) => Ok(()),
-        _ => Err(Failure::refused(sentence!("it is unknown whether the cluster has saved the service"))),
+        _ => Err(Failure::refused(sentence!("cannot tell whether the service was saved in the cluster configuration"))),
     }
 }
 
@@ -427,7 +432,10 @@ impl Procedure for AddApplication {
                 Err(error) if !matches!(error, Failure::Store(_) | Failure::Canceled) => {
                     Err(match self.resume(ctx).await {
                         Ok(false) => error,
-                        Ok(true) => with_advice(error, sentence!("The containers run again with plain Compose")),
+                        Ok(true) => with_advice(
+                            error,
+                            sentence!("The containers are running again under Docker Compose, outside the cluster"),
+                        ),
                         Err(why) => with_advice(error, left_stopped(&why)),
                     })
                 }

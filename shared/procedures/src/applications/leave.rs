@@ -45,13 +45,14 @@ impl LeavingProject {
         let Application { project, directory, needed, .. } = &application;
         let Some(owner) = owner(view, &service.name).cloned() else {
             return Err(Failure::refused(sentence!(
-                "{name} must run, and must not be frozen, while a project leaves it",
+                "a Compose project can be removed from {name} only while the service is running and not frozen",
                 name
             )));
         };
         if !needed.iter().any(|it| it.eq_ignore_ascii_case(NONE_NEEDED)) {
             return Err(Failure::refused(sentence!(
-                "Clients need containers of {project}. Set needed=none and remove its client check first, or hand back all of {name}",
+                "The service requires containers of {project}. Set needed=none for the project and remove its \
+                     client check first, or hand all of {name} back to Docker Compose",
                 project,
                 name
             )));
@@ -62,7 +63,7 @@ impl LeavingProject {
         let is_below = |it: Application| it.project != *project && Path::new(&it.directory).starts_with(directory);
         if place.is_some_and(|(folder, _)| folder == directory || Application::all_of(service).any(is_below)) {
             return Err(Failure::refused(sentence!(
-                "{directory} is also the folder of other projects; hand back all of {name}",
+                "other Compose projects also use {directory}; hand all of {name} back to Docker Compose instead",
                 directory,
                 name
             )));
@@ -92,7 +93,8 @@ impl LeavingProject {
             }),
             Some(sentence!("Copy the volumes back to Docker on {node}", node)),
             Some(sentence!(
-                "Start {project} there with docker compose up. The other projects reach it only while they run on {node}",
+                "Start {project} on that node with docker compose up. The other projects can reach it only \
+                     while they run on {node}",
                 project,
                 node
             )),

@@ -82,7 +82,9 @@ impl MoveVolumes {
         if !is_supported(cluster).await {
             return Err(unsupported());
         }
-        let stopped = || Failure::refused(sentence!("{name} must run for this, and must not be frozen", name));
+        let stopped = || {
+            Failure::refused(sentence!("the volumes can be moved only while {name} is running and not frozen", name))
+        };
         let owner = owner(&cluster.view().await, service).cloned().ok_or_else(stopped)?;
         for application in &mut projects {
             application.store = Some(choose(&Search { cluster, nodes: &nodes, application }, own, entry).await?);

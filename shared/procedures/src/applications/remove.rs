@@ -77,7 +77,8 @@ fn folder_of(service: &Service) -> Result<Option<&String>> {
     let other = start_order(service).into_iter().find(|it| !is_known(it)).map(|it| it.name.as_str());
     match other.or(service.database.as_ref().map(|_| databases::ELEMENT)) {
         Some(resource) => Err(Failure::refused(sentence!(
-            "{name} also has {resource}, which plain Compose does not start; remove it from the service first",
+            "{name} also contains the resource {resource}, which Docker Compose cannot start; remove that \
+                 resource from the service first",
             name = service.name.bare(),
             resource
         ))),
@@ -263,14 +264,18 @@ impl RemoveApplication {
         }
         if ctx.until(GONE_WAIT, &|view| is_gone(view, &self.service)).await?.is_none() {
             let name = self.service.bare();
-            return Err(Failure::refused(sentence!("{name} may still run on a node, so nothing was started", name)));
+            return Err(Failure::refused(sentence!(
+                "{name} may still be running on a node, so the containers were not started with Docker Compose",
+                name
+            )));
         }
         run_each(ctx, &self.projects, &|application| ApplicationStep::Return { application }).await
     }
 
     fn left_down(&self) -> Sentence {
         sentence!(
-            "{name} has left the cluster and may be down. Retry the task, so that it gets its volumes",
+            "{name} is no longer managed by the cluster and may be down. Retry the task to give its volumes \
+                 back to it",
             name = self.project().unwrap_or(self.service.bare())
         )
     }

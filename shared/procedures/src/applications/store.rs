@@ -29,7 +29,8 @@ pub(super) fn unsupported() -> Failure {
 
 pub(super) fn question(directory: &str) -> Sentence {
     sentence!(
-        "The nodes have no shared folder next to {directory}. Enter one that all of them mount, as store=PATH",
+        "There is no shared folder for the volumes next to {directory}. Specify a folder that all nodes \
+             mount, with store=PATH",
         directory
     )
 }
@@ -114,7 +115,9 @@ pub(super) async fn choose(
         Some(NO_STORE) => wanted.store.clone(),
         Some(_) if !is_supported => return Err(unsupported()),
         Some(_) if wanted.data != DataSharing::Shared => {
-            return Err(Failure::refused(sentence!("store= is only for a directory that all nodes mount")));
+            return Err(Failure::refused(sentence!(
+                "store= can be used only if the project is in a directory that all nodes mount"
+            )));
         }
         Some(given) => Some(given.to_owned()),
         None if !is_supported || is_inside => None,
@@ -126,13 +129,17 @@ pub(super) async fn choose(
     }
     if let Some(path) = earlier_data.as_ref().filter(|it| **it != placed.data_folder()) {
         return Err(Failure::refused(sentence!(
-            "An earlier service has left the volumes in {path}. Use the same data= and store= as that service",
+            "A previous service left its volumes in {path}. Use the same values for data= and store= as that \
+                 service did",
             path
         )));
     }
     let remedy = match is_supported && !is_inside && wanted.data == DataSharing::Shared {
         true => question(&application.directory),
-        false => sentence!("Move them later, when all nodes run this release: ccs --movevolumes {name}", name),
+        false => sentence!(
+            "After you have upgraded all nodes to this release, move the volumes with: ccs --movevolumes {name}",
+            name
+        ),
     };
     let is_exposed = placed.store.is_none() && !project.kept().is_empty();
     Ok((placed.store, is_exposed.then(|| warning(store::exposed_text(application), remedy))))

@@ -89,20 +89,25 @@ impl UpdateApplication {
         let owner = own.owner.clone().filter(|_| own.state == ServiceState::Started);
         let first = match (source, &owner) {
             (ImageSource::Pull, Some(node)) => Some(sentence!("Pull and build the images on {node}", node)),
-            (ImageSource::Local, Some(node)) => Some(sentence!("Use the images that {node} has now", node)),
+            (ImageSource::Local, Some(node)) => {
+                Some(sentence!("Use the container images that are already on {node}", node))
+            }
             (ImageSource::Pull | ImageSource::Local, None) => {
                 return Err(Failure::refused(sentence!(
-                    "{name} must run for this; start it, or return to the former images",
+                    "{name} must be running to update its images; start it, or roll back to the previous images",
                     name
                 )));
             }
             (ImageSource::Former, _) if former.is_empty() => {
-                return Err(Failure::refused(sentence!("{name} has no former images", name)));
+                return Err(Failure::refused(sentence!(
+                    "{name} has no previous container images to roll back to",
+                    name
+                )));
             }
             (ImageSource::Former, _) => {
                 application.images = former;
                 Some(sentence!(
-                    "Return to the images {images}. The data stays as it is now",
+                    "Roll back to the images {images}. The data is not rolled back",
                     images = write_images(&application.images)
                 ))
             }
@@ -233,7 +238,8 @@ impl UpdateApplication {
         let words = ["ccs", "-h", node.as_str(), "--updateapp", name, "images=former"];
         let command = commands::line(words.into_iter().chain((self.application.project != name).then_some(&*project)));
         let advice = sentence!(
-            "If the new images have not migrated the data, you can return to the former ones: {command}",
+            "If the new images have not converted the data to a new format, you can roll back to the previous \
+                 images: {command}",
             command
         );
         Err(Failure::refused(Text::sentences([failure.text(), advice.into()])))

@@ -94,7 +94,8 @@ impl DeleteNode {
         let Failure::Findings(findings) = &mut failure else { return failure };
         for finding in findings.iter_mut().filter(|finding| finding.rule == "watchdog-two-quorums") {
             finding.hint = sentence!(
-                "remove the watchdog first, under Fence devices or with ccs --rmwatchdog. Two nodes need a fence device, or a witness for their watchdogs"
+                "remove watchdog fencing first, under Fence devices or with ccs --rmwatchdog. A two-node \
+                     cluster needs either a fence device, or a witness in addition to the watchdog"
             )
             .into();
         }

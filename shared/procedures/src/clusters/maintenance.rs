@@ -385,7 +385,7 @@ impl NodeStep<'_> {
         self.ctx
             .recall(self.note())
             .await?
-            .ok_or_else(|| Failure::refused("the maintenance has no record of this node"))
+            .ok_or_else(|| Failure::refused("the maintenance task did not record the previous state of this node"))
     }
 }
 
@@ -402,7 +402,7 @@ fn examine(view: &View, name: &NodeName, wish: WaitCondition<'_>) -> std::result
         return Err(sentence!("{service} is starting or stopping", service = moving.name.bare()).into());
     }
     if let Some(unproven) = status.services.iter().find(|service| awaits_client_check(service)) {
-        return Err(sentence!("{service} has not answered a client yet", service = unproven.name.bare()).into());
+        return Err(sentence!("{service} has not passed its client check yet", service = unproven.name.bare()).into());
     }
     if let Some((service, node)) = status.services.iter().find_map(|it| Some((it, outdated_copy(status, it)?))) {
         return Err(sentence!(
@@ -417,7 +417,9 @@ fn examine(view: &View, name: &NodeName, wish: WaitCondition<'_>) -> std::result
         FolderProtection::Alone(node) => Some((&folder.name, node)),
         _ => None,
     }) {
-        return Err(sentence!("new writes to the folder {name} are only on {node}", name, node).into());
+        return Err(
+            sentence!("the latest changes to the replicated folder {name} exist only on {node}", name, node).into()
+        );
     }
     wish(status, own).map_or_else(|| Ok(own.clone()), Err)
 }

@@ -64,7 +64,10 @@ impl Pairings {
         let mut all = Self::default();
         let answers = join_all(nodes.iter().map(|node| cluster.call(node, calls::MANAGERS, &()))).await;
         for (node, answer) in nodes.into_iter().zip(answers) {
-            let gap = |error: &Failure| sentence!("{node} is not included: {why}", node, why = error.text()).into();
+            let gap = |error: &Failure| {
+                sentence!("the managers paired with {node} are missing from this list: {why}", node, why = error.text())
+                    .into()
+            };
             all.gaps.extend(answer.as_ref().err().map(gap));
             for manager in answer.into_iter().flat_map(|it| it.managers) {
                 match all.managers.iter_mut().find(|it| it.manager.fingerprint == manager.fingerprint) {
@@ -82,13 +85,14 @@ impl Pairings {
         let digits = typed.replace(|letter: char| !letter.is_alphanumeric(), "").to_lowercase();
         let fits = |it: &&PairedManager| digits.len() >= SHORT_DIGITS && it.fingerprint.starts_with(&digits);
         match Vec::from_iter(self.managers.iter().map(|it| &it.manager).filter(fits))[..] {
-            [found] if found.is_caller => {
-                Err(Failure::refused(sentence!("A manager cannot revoke itself. Use another luci or ccs.")))
-            }
+            [found] if found.is_caller => Err(Failure::refused(sentence!(
+                "A luci or ccs cannot revoke its own access. Revoke it from another paired luci or ccs."
+            ))),
             [found] => Ok((found.fingerprint.clone(), found.label.clone())),
             [] if digits.len() == FINGERPRINT_DIGITS && !self.gaps.is_empty() => Ok((digits.clone(), digits)),
             _ => Err(Failure::refused(sentence!(
-                "{typed} is not the fingerprint of one paired manager. Enter at least its first 12 digits.",
+                "{typed} does not match exactly one paired luci or ccs. Enter at least the first 12 digits of \
+                     the fingerprint.",
                 typed
             ))),
         }
@@ -105,8 +109,8 @@ fn readable_secrets(text: &str) -> Vec<Sentence> {
     let with_files = Vec::from_iter(with_files.map(|service| service.name.bare())).join(", ");
     let all = [
         (true, sentence!("the password of the user ricci on each node")),
-        (true, sentence!("the key of corosync")),
-        (!names.is_empty(), sentence!("these passwords of the configuration: {names}", names)),
+        (true, sentence!("the corosync authentication key")),
+        (!names.is_empty(), sentence!("these passwords in the cluster configuration: {names}", names)),
         (
             !with_files.is_empty(),
             sentence!(
@@ -136,7 +140,8 @@ pub async fn revoke(cluster: &dyn Cluster, typed: &str) -> Result<RevocationResu
     }
     let gaps = failed.map(|(node, error)| {
         sentence!(
-            "{node} revokes it as soon as it is a member and runs the current ricci ({why})",
+            "{node} will revoke this manager as soon as the node is a cluster member and runs the current \
+                 version of ricci ({why})",
             node,
             why = error.text()
         )

@@ -45,12 +45,12 @@ pub fn effect(conf: &Conf) -> Sentence {
     let failover = slowest_failover_ms(conf).div_ceil(1000);
     match conf.totem.work {
         Some(work) => sentence!(
-            "The cluster tolerates network interruptions of up to {seconds} s. Meanwhile, a failover can take \
-             {failover} s.",
+            "The cluster tolerates network interruptions of up to {seconds} s. While this setting is active, \
+                 a failover can take {failover} s.",
             seconds = work.interruption_s,
             failover
         ),
-        None => sentence!("No work on the network is planned. A failover can take {failover} s.", failover),
+        None => sentence!("No network maintenance is planned. A failover can take {failover} s.", failover),
     }
 }
 
@@ -87,9 +87,9 @@ impl NetworkWork {
         let view = cluster.view().await;
         let nodes = Vec::from_iter(conf.nodes.iter().map(|node| node.name.clone()));
         let absent = nodes.iter().filter(|node| !view.is_member(node));
-        refuse(
-            absent.map(|node| sentence!("timeouts change only while all nodes are members; start {node} first", node)),
-        )?;
+        refuse(absent.map(|node| {
+            sentence!("the timeouts can be changed only while all nodes are cluster members; start {node} first", node)
+        }))?;
         // With a long token timeout, a failed node remains a member for minutes.
         for node in &nodes {
             cluster.call(node, calls::COROSYNC_TIMES, &()).await?;
@@ -144,8 +144,8 @@ impl Procedure for NetworkWork {
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
         match self.work {
-            Some(_) => sentence!("Preparing {cluster} for work on the network", cluster = called(cluster)),
-            None => sentence!("Ending the work on the network of {cluster}", cluster = called(cluster)),
+            Some(_) => sentence!("Preparing {cluster} for network maintenance", cluster = called(cluster)),
+            None => sentence!("Ending the network maintenance of {cluster}", cluster = called(cluster)),
         }
     }
 
@@ -175,9 +175,9 @@ impl Procedure for NetworkWork {
         match step {
             Step::Conf => {
                 let message = if self.work.is_some() {
-                    sentence!("work on the network begun")
+                    sentence!("network maintenance started")
                 } else {
-                    sentence!("work on the network ended")
+                    sentence!("network maintenance ended")
                 };
                 ctx.change_conf(message, &|text| self.edits(text)).await.map(saved)
             }

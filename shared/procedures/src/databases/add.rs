@@ -68,7 +68,7 @@ pub(crate) async fn require_in_service(cluster: &dyn Cluster, nodes: &[NodeName]
     let view = cluster.view().await;
     match nodes.iter().find(|name| !view.is_member(name) || view.node(name).is_some_and(|node| node.standby)) {
         Some(node) => {
-            Err(Failure::refused(sentence!("{node} is offline or in standby; bring it into service first", node)))
+            Err(Failure::refused(sentence!("{node} is offline or in standby; start it or end its standby first", node)))
         }
         None => Ok(()),
     }

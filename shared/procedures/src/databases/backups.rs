@@ -193,7 +193,8 @@ impl BackUp {
         match (facts.failure, facts.catalog) {
             (Some(why), _) => Err(Failure::refused(why)),
             (None, None) => Err(Failure::refused(sentence!(
-                "{repository} on {node} is not the folder that the primary writes to; mount the same one on all nodes",
+                "{repository} on {node} is not the backup folder that the primary writes to; mount the same \
+                     shared folder on all nodes",
                 repository,
                 node = ctx.node()?
             ))),
@@ -234,7 +235,7 @@ impl BackUp {
                     patience = cluster.deadline(BEGIN_WAIT);
                     sentence!("{percent} % copied", percent = backup.percent.unwrap_or(0))
                 }
-                None => sentence!("waiting for a primary that archives its WAL"),
+                None => sentence!("waiting for the primary to start archiving its write-ahead log (WAL)"),
             });
             if text != shown {
                 ctx.say(&text).await?;
@@ -252,7 +253,9 @@ fn result(backup: &BackupStatus, since: Time) -> Option<Result<Text>> {
     if let Some(last) = backup.last.as_ref().filter(|last| last.started.0 / 1000 >= since.0 / 1000) {
         let size = bytes_text(last.size_bytes);
         let periods = state_text::periods(&backup.periods);
-        let saved = sentence!("{size} saved; these times can be restored: {periods}", size, periods).into();
+        let saved =
+            sentence!("{size} backed up; you can restore to any time in these periods: {periods}", size, periods)
+                .into();
         let warning = sentence!("warning: the database has damaged pages; see clustat --problems").into();
         return Some(Ok(if last.has_page_errors { Text::clauses([saved, warning]) } else { saved }));
     }

@@ -121,8 +121,12 @@ impl Restore {
         let is_preferred = |node: &NodeName| if is_test { Some(node) != primary } else { Some(node) == primary };
         nodes.sort_by_key(|node| (Some(node) != chosen.as_ref(), !is_preferred(node)));
         nodes.truncate(if is_test { 1 } else { nodes.len() });
-        let none =
-            || Failure::refused(sentence!("no node with an instance of {name} is in service", name = service.bare()));
+        let none = || {
+            Failure::refused(sentence!(
+                "every node with an instance of {name} is offline or in standby",
+                name = service.bare()
+            ))
+        };
         let (node, others) = nodes.split_first().ok_or_else(none)?;
         let query = RepositoryQuery { only_reads: is_test || is_clone, ..setup.query(entries.backup.secrets()) };
         let reports = inspect(cluster, &nodes, &query).await;
@@ -219,7 +223,10 @@ impl Restore {
     fn is_saved(&self, text: &str) -> Result<bool> {
         let restored = backups::find(&model(text)?, &self.service)?.1.restored();
         if restored > self.number {
-            return Err(Failure::refused(sentence!("{name} was restored again meanwhile", name = self.service.bare())));
+            return Err(Failure::refused(sentence!(
+                "another restore of {name} has run in the meantime",
+                name = self.service.bare()
+            )));
         }
         Ok(restored == self.number)
     }
@@ -230,7 +237,11 @@ impl Restore {
             Ok(text) => Ok(text),
             Err(error @ (Failure::Store(_) | Failure::Canceled)) => Err(error),
             Err(error) if self.target_us.is_none() => Err(error),
-            Err(error) => Ok(sentence!("continuing with the archive as it is: {why}", why = error.text()).into()),
+            Err(error) => Ok(sentence!(
+                "the latest commits could not be archived, so the restore uses the existing archive: {why}",
+                why = error.text()
+            )
+            .into()),
         }
     }
 
@@ -331,7 +342,8 @@ impl Restore {
                 }
                 if database.can_accept_loss && !is_at_once && !self.is_still_in(term, database) {
                     return Err(Failure::refused(sentence!(
-                        "{name} may have new commits on a missing node. Bring it back, or run: clusvcadm --accept-loss {name}",
+                        "{name} may have newer commits on a node that is offline. Bring that node back \
+                             online, or accept losing those commits with: clusvcadm --accept-loss {name}",
                         name = service.bare()
                     )));
                 }
@@ -406,7 +418,9 @@ impl Procedure for Restore {
         }
         let is_saved = self.is_saved(&ctx.cluster.conf().await?)?;
         if step == Step::Promote && !is_saved {
-            return Err(Failure::refused(sentence!("cluster.conf no longer has this restore; start a new one")));
+            return Err(Failure::refused(sentence!(
+                "this restore is no longer recorded in cluster.conf; start a new restore"
+            )));
         }
         Ok(())
     }

@@ -91,7 +91,9 @@ impl RollingRestart {
                     return Ok(text);
                 }
                 Progress::Done(_) if turn.has_passed(ctx.cluster) => {
-                    return Err(Failure::refused("the restart still waits until all other instances are up to date"));
+                    return Err(Failure::refused(
+                        "the restart is still waiting for all other database instances to catch up",
+                    ));
                 }
                 Progress::Failed(text) => return Err(Failure::refused(text)),
                 Progress::Changed(text) => ctx.say(text).await?,

@@ -61,7 +61,10 @@ impl Drill {
             |name: &ServiceName| self.accepted.services.iter().filter(stays_down).any(|line| line.name == *name);
         if let Some(line) = report.services.iter().filter(stays_down).find(|line| !is_accepted(&line.name)) {
             let service = line.name.bare();
-            return Err(Failure::refused(sentence!("{service} would now stay down; start a new drill", service)));
+            return Err(Failure::refused(sentence!(
+                "the prediction has changed: {service} would now stay down after the failure; start a new drill",
+                service
+            )));
         }
         Ok(report)
     }
@@ -245,7 +248,11 @@ impl Run<'_> {
             self.record.report.placement.iter().find(|(name, home)| self.is_displaced(&status, name, home))
         {
             let service = name.bare();
-            return Err(Failure::refused(sentence!("{service} did not return to {node}; see its page", service, node)));
+            return Err(Failure::refused(sentence!(
+                "{service} did not move back to {node}; see the page of the service for the reason",
+                service,
+                node
+            )));
         }
         let is_as_predicted = self.record.report.services.iter().all(DrillService::is_as_predicted);
         self.record.result = if is_as_predicted { DrillResult::AsPredicted } else { DrillResult::Different };
@@ -256,7 +263,7 @@ impl Run<'_> {
     async fn quiet(&self) -> Result<ClusterStatus> {
         let status = self.status(RECOVERY_WAIT, &|status| !status.services.iter().any(is_changing)).await?;
         status.ok_or_else(|| {
-            Failure::refused("services are still starting or stopping; restore their placement manually")
+            Failure::refused("services are still starting or stopping; move them back to their original nodes manually")
         })
     }
 

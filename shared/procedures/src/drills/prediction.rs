@@ -111,7 +111,8 @@ pub async fn predict(cluster: &dyn Cluster, target: &DrillTarget) -> Result<Dril
             return Err(Failure::refused(match conf.needs_fencing() {
                 true => sentence!("{name} has no fence method; add one first", name = node),
                 false => sentence!(
-                    "a drill cannot power off {node} without a fence method; choose a service, or pull the plug yourself",
+                    "a drill cannot power off {node}, because it has no fence method; run a drill on a \
+                         service instead, or cut the power yourself",
                     node
                 ),
             }));

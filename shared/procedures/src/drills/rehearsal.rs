@@ -60,12 +60,14 @@ impl Rehearsal {
         let owner =
             own.filter(|own| own.state == ServiceState::Started && !own.frozen).and_then(|own| own.owner.clone());
         let owner = owner.ok_or_else(|| {
-            Failure::refused("only a service that runs on one node and is not frozen can have a move drill")
+            Failure::refused(
+                "a move drill is possible only for a service that is running on a single node and is not frozen",
+            )
         })?;
         // It would fail on every node, and count against the first standby.
         if let Some(check) = own.into_iter().flat_map(|own| &own.checks).find(|check| check.state.is_failed()) {
             return Err(Failure::refused(sentence!(
-                "the client check {name} already fails on {owner}; repair it before a drill",
+                "the client check {name} is already failing on {owner}; fix the cause before you run a drill",
                 name = check.name,
                 owner
             )));

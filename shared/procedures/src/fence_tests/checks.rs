@@ -131,10 +131,10 @@ pub(super) async fn run(ctx: &Context<'_>, names: &[NodeName]) -> Result<Text> {
 
 fn failure(result: &Check) -> Text {
     let what = match result.rung {
-        Rung::Validate => "the agent rejected its parameters",
-        Rung::Status => "the device reported no status",
+        Rung::Validate => "the fence agent rejected the configured parameters",
+        Rung::Status => "the fence device did not report a power status",
         Rung::List => "the node's outlet is not in the device's outlet list",
-        Rung::WrongPlug => "the agent reports success for a nonexistent outlet",
+        Rung::WrongPlug => "the fence agent reports success even for an outlet that does not exist",
     };
     let code = result.code.map_or_else(|| sentence!("no exit code"), |code| sentence!("exit {code}", code));
     let said = telling_line(&result.output);

@@ -135,7 +135,9 @@ fn answer(card: &PowerCycle) -> Text {
 
 async fn card(ctx: &Context<'_>) -> Result<PowerCycle> {
     let name = ctx.node()?;
-    ctx.recall(NoteKey::PowerCycle(name)).await?.ok_or_else(|| Failure::refused("the power cycle has no record"))
+    ctx.recall(NoteKey::PowerCycle(name))
+        .await?
+        .ok_or_else(|| Failure::refused("the task has no saved record of this power cycle test"))
 }
 
 /// The node has rebooted since its drain, which must not count for the power cycle.

@@ -31,7 +31,8 @@ pub fn power_problem(instance: &FenceInstance, node: &NodeName, tested: &FenceTe
     Some(match instance.argument("username").zip(instance.argument("ip")) {
         _ if tested.succeeded => return None,
         _ if tested.code == Some(STATUS_OFF) => sentence!(
-            "the fence device {device} reports the running {node} as off; its address or plug is that of another machine",
+            "the fence device {device} reports that {node} is off although it is running; the configured \
+                 address or plug belongs to another machine",
             device,
             node
         )
@@ -54,7 +55,8 @@ pub fn swapped_guest(list: &GuestList, nodes: &[NodeName], node: &NodeName, plug
     let has_name = |name: &&NodeName| list.named(name).is_some_and(|guest| guest.plug == plug);
     let other = nodes.iter().find(has_name).filter(|_| !has_name(&node))?;
     Some(sentence!(
-        "guest {plug} has the name of {other}, so fencing {node} would stop the wrong guest",
+        "the virtual machine {plug} is named after the node {other}, so fencing {node} would stop the wrong \
+             virtual machine",
         plug,
         other,
         node

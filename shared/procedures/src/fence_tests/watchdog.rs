@@ -59,7 +59,11 @@ pub(super) async fn reset(ctx: &Context<'_>, testers: &[NodeName]) -> Result<Tex
     let view = ctx.until(RETURN_WAIT, &|view| boot_of(view, name).is_some()).await?;
     let own = view.as_ref().and_then(|view| view.node(name)).ok_or_else(|| not_back(name))?;
     if own.boot_id.as_ref() == Some(&before) {
-        let text = sentence!("the watchdog did not reset {name}. Check that its firmware enables the watchdog", name);
+        let text = sentence!(
+            "the watchdog did not reset {name}. Check that the watchdog is enabled in the firmware settings of \
+             the node",
+            name
+        );
         return Err(Failure::refused(text));
     }
     begin_again(ctx, own).await?;

@@ -56,8 +56,9 @@ async fn require_none_left(cluster: &dyn Cluster, node: &NodeName, query: &Folde
         return Ok(());
     }
     let text = sentence!(
-        "{name} last ran on {node}, which gets no replica, so its files there would stay behind. Include {node}, or \
-         copy the files to one of the two nodes and choose it as the source",
+        "{name} last ran on {node}, which is not one of the two replica nodes, so its files there would not \
+             be copied. Include {node}, or copy the files to one of the two nodes and choose that node as the \
+             source",
         name,
         node
     );
@@ -109,7 +110,7 @@ impl AddFolder {
                 state_text::copy_in(&mountpoint, source),
                 sentence!("Stop {service} to copy the last changes", service = name),
             ],
-            None => vec![sentence!("Restart {service} on the folder", service = name)],
+            None => vec![sentence!("Restart {service} so that it uses the replicated folder", service = name)],
         };
         nodes.sort();
         let nodes = nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");

@@ -97,8 +97,8 @@ pub(crate) async fn destroy(ctx: &Context<'_>, name: &str, keeper: &NodeName) ->
         if !is_covered {
             let node = ctx.node()?;
             return Err(Failure::refused(sentence!(
-                "the folder {name} on {node} may have writes that {keeper} does not have. To delete it anyway, use: \
-                 ccs --rmfolder {name} discard={name}",
+                "the folder {name} on {node} may contain changes that were not replicated to {keeper}. To \
+                     delete it anyway, use: ccs --rmfolder {name} discard={name}",
                 name,
                 node,
                 keeper

@@ -67,8 +67,11 @@ impl RemoveFolder {
         if let Some(service) = &service {
             let after = check_edits(&text, &edits::remove(&Document::parse(&text).0, service, &name, keeper)?)?;
             if folders::find(&after, &name).is_some() {
-                let text =
-                    sentence!("the folder {name} is a shared resource; define it inside its service first", name);
+                let text = sentence!(
+                    "the folder {name} is defined as a shared resource; move its definition into the service \
+                         that uses it first",
+                    name
+                );
                 return Err(Failure::refused(text));
             }
         }

@@ -80,7 +80,12 @@ async fn predict(cluster: &dyn Cluster, view: &View, node: &NodeName, risk: Risk
     let mut folders = view.live().into_iter().flat_map(|status| &status.services).flat_map(|service| &service.folders);
     if let Some(sole) = folders.find(|it| risk == Risk::Planned && it.protection() == FolderProtection::Alone(node)) {
         return Ok(Some(
-            sentence!("new writes to the folder {name} are only on {node}", name = sole.name, node).into(),
+            sentence!(
+                "the latest changes to the replicated folder {name} exist only on {node}",
+                name = sole.name,
+                node
+            )
+            .into(),
         ));
     }
     let lost = cluster.predict(&Assumption::NodeLost { node: node.clone() }).await?;
@@ -96,7 +101,8 @@ async fn predict(cluster: &dyn Cluster, view: &View, node: &NodeName, risk: Risk
     Ok(stranded.map(|change| {
         let service = change.service.bare();
         sentence!(
-            "{service} cannot run without {node}; disable the service first, or leave out the node",
+            "{service} cannot run on any node other than {node}; disable the service first, or exclude that \
+                 node from the task",
             service,
             node
         )
@@ -124,8 +130,12 @@ pub(crate) async fn check_risk(cluster: &dyn Cluster, terms: &Preconditions, res
     } else if 2 * responding <= online {
         // Two programs that reach different nodes could both get a lease.
         Some(
-            sentence!("ricci responds on only {responding} of {online} nodes; start or pair it", responding, online)
-                .into(),
+            sentence!(
+                "ricci responds on only {responding} of {online} nodes; start ricci on the other nodes, or pair them",
+                responding,
+                online
+            )
+            .into(),
         )
     } else {
         predict(cluster, &view, node, terms.risk).await?
@@ -177,7 +187,7 @@ impl<'a> Holder<'a> {
                     return Err(Failure::refused(sentence!("another task did not finish in time: {other}", other)));
                 }
                 was_in_line = true;
-                sentence!("Waiting in line for: {other}", other)
+                sentence!("Waiting for another task to finish: {other}", other)
             } else if std::mem::take(&mut was_in_line) {
                 self.during(Box::pin(come_to_rest(ctx))).await?;
                 patience = self.cluster.deadline(OBSTACLE_WAIT);

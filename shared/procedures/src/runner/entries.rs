@@ -134,8 +134,10 @@ impl ResourceInput<'_> {
             }
             let depth = action.get("depth").filter(|depth| !depth.is_empty() && *depth != "*");
             if depth.is_some_and(|depth| depth.parse::<u32>().is_err()) {
-                faults
-                    .push(FieldError::new(format!("action-{row}-depth"), "enter a whole number, or * for all depths"));
+                faults.push(FieldError::new(
+                    format!("action-{row}-depth"),
+                    "enter the check depth as a whole number, or * for all depths",
+                ));
             }
             if action.get("name").is_none_or(String::is_empty) {
                 faults.push(FieldError::new(format!("action-{row}-name"), "choose an action"));

@@ -25,13 +25,17 @@ pub(crate) async fn folder_data(ctx: &Context<'_>, node: &NodeName, name: &str) 
 /// The consent to a loss covers only the data that the review has shown.
 pub(crate) fn require_consent(ctx: &Context<'_>) -> Result<()> {
     let text = sentence!(
-        "a retry never discards data, because it may be newer than your confirmation; cancel this task, and start it again"
+        "this step discards data and cannot be retried, because the data may have changed since you \
+             confirmed; cancel this task, and start it again"
     );
     if ctx.is_reviewed { Ok(()) } else { Err(Failure::refused(text)) }
 }
 
 pub(crate) fn too_old(node: &NodeName) -> Failure {
-    Failure::refused(sentence!("ricci on {node} is too old to check which data it has; update it, then retry", node))
+    Failure::refused(sentence!(
+        "ricci on {node} is too old to inspect the data on that node; upgrade ricci, then retry",
+        node
+    ))
 }
 
 /// An older ricci gives no evidence but the review.

@@ -11,7 +11,7 @@ use crate::runner::failure::{Failure, Result, outdated};
 
 fn require_unedited(node: &NodeName, edited: &[String]) -> Result<()> {
     let text = sentence!(
-        "{node} has edits that are newer than the preview: {files}; cancel this task, and start it again",
+        "these files on {node} were edited after the preview: {files}; cancel this task, and start it again",
         node,
         files = file_list(edited)
     );

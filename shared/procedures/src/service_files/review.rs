@@ -78,8 +78,12 @@ impl FileChoice {
             except.retain(|path| !path.contains('/') || paths.iter().any(|root| is_within(path, root)));
         }
         let files = FileSet { paths, except };
-        let none =
-            files.is_empty().then(|| sentence!("{node} cannot suggest paths for this service; enter them", node));
+        let none = files.is_empty().then(|| {
+            sentence!(
+                "{node} cannot suggest which files to synchronize for this service; enter the paths yourself",
+                node
+            )
+        });
         files.objection(conf, &service.name).or(none).map_or(Ok(files), |text| Err(Failure::field("paths", text)))
     }
 
@@ -151,7 +155,7 @@ impl SyncFiles {
             let nodes = sources.iter().map(|node| node.as_str()).collect::<Vec<_>>().join(", ");
             return Err(Failure::field(
                 "from",
-                sentence!("the files can come only from these members: {nodes}", nodes),
+                sentence!("the files can be copied only from one of these nodes: {nodes}", nodes),
             ));
         };
         let plan = Self {
@@ -169,14 +173,20 @@ impl SyncFiles {
         }
         let mut review = Review::default();
         if plan.files.is_empty() {
-            review
-                .changes
-                .push(sentence!("Stop synchronizing the files of {name}. Each node keeps what it has", name).into());
+            review.changes.push(
+                sentence!("Stop synchronizing the files of {name}. Each node keeps its current copy", name).into(),
+            );
             return Ok((review, Some(plan)));
         }
         let paths = plan.files.paths.iter().cloned().collect::<Vec<_>>().join(", ");
         review.changes.push(
-            sentence!("Copy every change on the owner of {name} to its failover nodes: {paths}", name, paths).into(),
+            sentence!(
+                "Whenever these paths change on the node that runs {name}, copy the changes to its failover \
+                 nodes: {paths}",
+                name,
+                paths
+            )
+            .into(),
         );
         let dropped: Vec<String> = own.files.paths.iter().filter(|path| !plan.files.covers(path)).cloned().collect();
         if !dropped.is_empty() {
@@ -187,8 +197,9 @@ impl SyncFiles {
             warning(
                 sentence!("{node} is not a member", node),
                 sentence!(
-                    "It gets the files when it joins, and keeps its own as a version. If it has edits that the \
-                    others do not have, you are asked to choose again."
+                    "The node receives the files when it joins, and its own files are saved as an earlier \
+                         version. If it has edits that the other nodes do not have, you are asked again which \
+                         files to use."
                 ),
             )
         }));
@@ -231,7 +242,12 @@ impl SyncFiles {
                 self.compare(cluster, node, None).await?;
             }
             review.changes.push(
-                sentence!("Restore version {id} on all nodes, and keep their current files as a version", id).into(),
+                sentence!(
+                    "Restore version {id} of the files on all nodes, and save the current files as a version that \
+                     you can return to",
+                    id
+                )
+                .into(),
             );
             let files = file_list(&replaced);
             let text = sentence!("Undo the later changes to {files}", files);
@@ -239,15 +255,25 @@ impl SyncFiles {
             return Ok(());
         }
         if !linked.is_empty() {
-            let text = sentence!("Links lead to files that are not copied: {files}", files = file_list(&linked));
-            review.findings.push(warning(text, sentence!("Add them to the paths, or change them on each node.")));
+            let text = sentence!(
+                "Symbolic links point to files that are not synchronized: {files}",
+                files = file_list(&linked)
+            );
+            review.findings.push(warning(
+                text,
+                sentence!("Add these files to the synchronized paths, or edit them separately on each node."),
+            ));
         }
         missing.retain(|path| !(path.starts_with("/etc/systemd/") && path.ends_with(".d")));
         if !missing.is_empty() {
             let text = sentence!("{node} does not have {files}", node = from, files = file_list(&missing));
-            review
-                .findings
-                .push(warning(text, sentence!("Check the spelling. The other nodes will not have it either.")));
+            review.findings.push(warning(
+                text,
+                sentence!(
+                    "Check the spelling of the path. A file that is missing on this node will be missing on the \
+                     other nodes too."
+                ),
+            ));
         }
         for node in &self.others {
             let FileDifferences { mut replaced, different, mut of_node, .. } =
@@ -258,7 +284,7 @@ impl SyncFiles {
                 let name = self.service.bare();
                 let files = file_list(&different);
                 let text = sentence!(
-                    "{node} has other settings for {name} than {owner}: {files}",
+                    "The settings of {name} on {node} differ from those on {owner}: {files}",
                     node,
                     name,
                     owner = from,
@@ -275,15 +301,18 @@ impl SyncFiles {
                 );
                 review.findings.push(warning(
                     text,
-                    sentence!("Change them on each node, or make the lines with node names identical on all nodes."),
+                    sentence!(
+                        "Edit these files separately on each node, or make the lines that contain node names \
+                         identical on all nodes."
+                    ),
                 ));
             }
             if !replaced.is_empty() {
                 let files = file_list(&replaced);
                 review.changes.push(
                     sentence!(
-                        "Replace these files on {node} with those of {from}, and keep the previous ones as a version: \
-                         {files}",
+                        "Replace these files on {node} with the copies from {from}, and save the replaced \
+                             files as an earlier version: {files}",
                         node,
                         from,
                         files

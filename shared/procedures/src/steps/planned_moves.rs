@@ -86,7 +86,7 @@ impl ServiceBaseline {
         let check = self.unpassed(service).min_by_key(|check| check.cause.is_none())?;
         Some(Text::from(match &check.cause {
             Some(cause) => sentence!("{name} fails a client check on {node}: {cause}", name, node, cause),
-            None => sentence!("{service} has not answered a client yet", service = name),
+            None => sentence!("{service} has not passed its client check yet", service = name),
         }))
     }
 }
@@ -296,7 +296,7 @@ impl Handover<'_> {
         Err(Failure::refused(match lack {
             Some(lack) => sentence!("{cause}. Moving back did not help: {lack}", cause, lack),
             None if is_parked => sentence!("{cause}. Clients are served again, and {node} is in standby", cause, node),
-            None => sentence!("{cause}. Clients are served again, and {node} is in service", cause, node),
+            None => sentence!("{cause}. Clients are served again, and {node} is not in standby", cause, node),
         }))
     }
 

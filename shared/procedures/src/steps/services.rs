@@ -70,9 +70,11 @@ pub(crate) async fn store_secrets(
     let nodes = missed.iter().map(|node| node.as_str()).collect::<Vec<_>>().join(", ");
     Ok(match missed.is_empty() {
         true => "password stored on all nodes".into(),
-        false => {
-            sentence!("{nodes} did not receive the password; luci or ccs -h NODE --sync copies it later", nodes).into()
-        }
+        false => sentence!(
+            "{nodes} did not receive the password; luci copies it later, or you can run ccs -h NODE --sync",
+            nodes
+        )
+        .into(),
     })
 }
 
@@ -197,7 +199,10 @@ impl Start<'_> {
             let node = own.owner.as_ref().map_or("", |node| node.as_str());
             return Ok(match own.checks.first() {
                 Some(check) => sentence!("a client got an answer from {target} on {node}", target = check.target, node),
-                None => sentence!("started on {node}; without a client check, no client was tested", node),
+                None => sentence!(
+                    "started on {node}; access by clients was not tested, because the service has no client check",
+                    node
+                ),
             }
             .into());
         }

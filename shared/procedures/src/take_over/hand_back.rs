@@ -39,7 +39,7 @@ async fn check(nodes: Nodes<'_>) -> Result<Text> {
             refuse(hand_back_obstacles(&accept(&record.ok_or_else(not_taken_over)?)?, &now, &status))?;
         }
     }
-    Ok("Pacemaker knows all resources".into())
+    Ok("all resources are defined in Pacemaker".into())
 }
 
 async fn release(nodes: Nodes<'_>) -> Result<Text> {
@@ -66,7 +66,11 @@ async fn end_maintenance(nodes: Nodes<'_>) -> Result<Text> {
             let review = Review { conf: &conf, successors: &successors(&files), facts: &facts, pacemaker: &pacemaker };
             let mut problems = review.disagreements();
             if !problems.is_empty() {
-                problems.push("to accept this, run: crm_attribute --name maintenance-mode --update false".into());
+                problems.push(
+                    "to accept these differences and let Pacemaker manage the resources, run: crm_attribute \
+                     --name maintenance-mode --update false"
+                        .into(),
+                );
             }
             refuse(problems)?;
             nodes.on(first, TakeOverStep::EndMaintenance).await?;

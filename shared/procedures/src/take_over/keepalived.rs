@@ -73,12 +73,15 @@ impl TakeOverKeepalived {
             let holding = facts.iter().filter(|(_, facts)| addresses.iter().any(|it| facts.running.contains(*it)));
             match Vec::from_iter(holding.map(|(node, _)| node))[..] {
                 _ if !service.autostart => {
-                    problems
-                        .push(sentence!("{name} is not completely translated; complete it, and set autostart=1", name));
+                    problems.push(sentence!(
+                        "{name} was only partly converted from the keepalived configuration; add the missing \
+                             parts to the service, and set autostart=1",
+                        name
+                    ));
                 }
                 [node] => holders.extend([(service.name.clone(), node.clone())]),
-                [] => problems.push(sentence!("no node has the addresses of {name}", name)),
-                _ => problems.push(sentence!("several nodes have addresses of {name}", name)),
+                [] => problems.push(sentence!("the IP addresses of {name} are not active on any node", name)),
+                _ => problems.push(sentence!("IP addresses of {name} are active on more than one node", name)),
             }
         }
         refuse(problems).map(|()| holders)
@@ -105,7 +108,7 @@ impl TakeOverKeepalived {
     }
 
     async fn save(&self, ctx: &Context<'_>, held: &[ServiceName]) -> Result<Text> {
-        let message = sentence!("services of keepalived added");
+        let message = sentence!("services imported from keepalived");
         ctx.change_document(message, &|present| self.with_services(present, held)).await.map(saved)
     }
 
@@ -129,7 +132,7 @@ impl TakeOverKeepalived {
             let holders = self.holders(ctx.cluster).await?;
             ctx.keep(HOLDERS, &holders).await?;
             if deadline.has_passed(ctx.cluster) {
-                return Err(Failure::unreachable("the nodes responded too slowly, so keepalived continues"));
+                return Err(Failure::unreachable("the nodes responded too slowly, so keepalived remains in control"));
             }
             Ok(holders)
         };

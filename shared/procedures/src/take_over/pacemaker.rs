@@ -124,7 +124,10 @@ impl TakeOver {
         ctx.task.register(ctx.step, Registration::CheckName(accept(&text)?.name)).await?;
         let differences: Vec<Text> = rows.iter().filter_map(Row::difference).collect();
         if differences.is_empty() {
-            return Ok("both managers choose the same nodes, now and after the loss of any node".into());
+            return Ok(
+                "Pacemaker and rgmanager choose the same nodes for the services, both now and after any node fails"
+                    .into(),
+            );
         }
         Ok(Text::clauses(differences))
     }
@@ -164,7 +167,7 @@ async fn compare(nodes: Nodes<'_>, text: &str) -> Result<(Vec<Text>, Vec<Row>)> 
     let first = nodes.first()?;
     let conf = &accept(text)?;
     if conf.nodes.len() != nodes.all.len() || !conf.nodes.iter().all(|node| nodes.all.contains(&node.name)) {
-        return Err(Failure::refused("a take-over cannot rename, add or remove nodes"));
+        return Err(Failure::refused("you cannot rename, add or remove nodes while taking over a cluster"));
     }
     let facts = nodes.inspect(text).await?;
     let without = facts.iter().filter(|(_, facts)| !facts.runs_pacemaker);

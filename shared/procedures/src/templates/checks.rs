@@ -29,13 +29,17 @@ fn has_further_checks(wanted: &ServiceFromTemplate) -> bool {
 
 /// For the review.
 pub fn announcement(wanted: &ServiceFromTemplate) -> Option<Sentence> {
-    (has_further_checks(wanted) && wanted.ip().is_some())
-        .then(|| sentence!("After the start, every other open port gets a report-only client check."))
+    (has_further_checks(wanted) && wanted.ip().is_some()).then(|| {
+        sentence!(
+            "After the service starts, a client check is added for each of its other open ports. These checks \
+             only report failures and do not trigger a recovery."
+        )
+    })
 }
 
 pub(super) fn fault(wanted: &ServiceFromTemplate) -> Option<FieldError> {
     let text = match Page::parse(wanted.page.as_deref()?) {
-        _ if !has_further_checks(wanted) => sentence!("this template has no web pages"),
+        _ if !has_further_checks(wanted) => sentence!("a web page to check cannot be specified for this template"),
         _ if wanted.listen().is_none() => sentence!("{parameter} is required", parameter = "address"),
         parsed => parsed.err()?,
     };
@@ -114,7 +118,9 @@ pub(super) async fn add_for_ports(
     let units: Vec<String> = start_order::start_order(service).into_iter().filter_map(unit_of).collect();
     let (ports, answers) = match answers(ctx, wanted, &units, owner).await {
         Err(error @ Failure::Ricci(_)) => {
-            return Ok(vec![sentence!("its other ports were not tested: {why}", why = error.text()).into()]);
+            return Ok(vec![
+                sentence!("the other ports of the service were not tested: {why}", why = error.text()).into(),
+            ]);
         }
         other => other?,
     };
@@ -135,7 +141,9 @@ pub(super) async fn add_for_ports(
         said.push(sentence!("these ports have no client check: {ports}", ports));
     }
     if wanted.page.is_none() && answers.iter().any(|answer| answer.kind.has("path")) {
-        said.push(sentence!("to monitor a page that needs the back end, add a client check with its path"));
+        said.push(sentence!(
+            "to monitor the back end as well, add a client check with the path of a page that depends on it"
+        ));
     }
     Ok(said.into_iter().map(Text::from).collect())
 }

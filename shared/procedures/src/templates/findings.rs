@@ -109,7 +109,7 @@ fn missing_program(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: 
                 program = program.map_or(wanted.template.id(), String::as_str),
                 nodes
             ),
-            sentence!("Correct the name, or install it on every node of the service."),
+            sentence!("Correct the name, or install the program on every node that can run the service."),
         ),
     };
     grouped(hosts, |facts| facts.program.is_none().then_some(facts.package.as_deref()))
@@ -122,12 +122,12 @@ fn missing_program(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: 
 fn other_units(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
     let is_old = |facts: &ServerFacts| wanted.units.is_some() && facts.program.is_some() && facts.profile.is_none();
     if let Some(nodes) = those(hosts, is_old) {
-        let text = sentence!("ricci on {nodes} is too old for additional units", nodes);
-        return vec![error(text, sentence!("Upgrade it, or add the units to the service afterwards."))];
+        let text = sentence!("ricci on {nodes} is too old to support additional systemd units", nodes);
+        return vec![error(text, sentence!("Upgrade ricci, or add the units after you have created the service."))];
     }
     let missing = wanted.further_units().into_iter().filter_map(|program| {
         let nodes = those(hosts, |facts| facts.program.is_some() && !facts.units.contains_key(&program))?;
-        let remedy = sentence!("Correct the name, or install it on every node of the service.");
+        let remedy = sentence!("Correct the name, or install the program on every node that can run the service.");
         Some(error(sentence!("{program} is not installed on {nodes}", program, nodes), remedy))
     });
     let staying = hosts.iter().take(1).flat_map(|(_, facts)| facts.profiles()).filter_map(|profile| {
@@ -148,13 +148,15 @@ fn differences(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Re
     let setting = |value: fn(&Settings) -> Option<String>| differing(grouped(hosts, |it| value(it.settings.as_ref()?)));
     let mut texts = vec![
         differing(grouped(hosts, |facts| Some(facts.program.as_ref()?.name.clone())))
-            .map(|values| sentence!("The nodes have different units: {values}", values)),
+            .map(|values| sentence!("The nodes use different systemd units for this server: {values}", values)),
         setting(|it| Some(it.port.to_string()))
             .map(|values| sentence!("The nodes use different ports: {values}", values)),
     ];
     let has = |login: &Login| those(hosts, |facts| facts.settings.as_ref().is_some_and(|it| it.login == *login));
     let passwords = has(&Login::OwnPassword).filter(|_| has(&Login::NewAccount).is_some());
-    texts.push(passwords.map(|nodes| sentence!("The server has a password only on {nodes}", nodes)));
+    texts.push(passwords.map(|nodes| {
+        sentence!("The server is configured with a password on {nodes}, but not on the other nodes", nodes)
+    }));
     let mut users = None;
     if wanted.device.is_some() {
         let places = setting(|it| Some(it.data.as_ref()?.directory.clone()));
@@ -163,8 +165,11 @@ fn differences(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Re
         users =
             differing(grouped(hosts, |it| Some(it.data_at(&found.mountpoint)?.user_id?.to_string()))).map(|values| {
                 error(
-                    sentence!("The user of the server has different IDs: {values}", values),
-                    sentence!("Give it the same ID on all nodes with usermod, or they cannot read each other's files."),
+                    sentence!("The account that runs the server has different user IDs on the nodes: {values}", values),
+                    sentence!(
+                        "Use usermod to give the account the same user ID on all nodes. Otherwise, the server \
+                         cannot read files that it wrote on another node."
+                    ),
                 )
             });
     }
@@ -188,13 +193,16 @@ fn network(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Respon
     if let Some(address) = wanted.ip()
         && let Some(nodes) = those(hosts, |facts| facts.network.is_none() && wanted.interface.is_none())
     {
-        let text = sentence!("{address} is in no network of {nodes}", address, nodes);
+        let text = sentence!("{address} is not in any network that is connected to {nodes}", address, nodes);
         findings.push(warning(text, sentence!("Enter a free address in the network of the nodes.")));
     }
     let is_bound = |it: &Profile| !it.ports.is_empty() && it.ports.iter().all(|port| port.is_bound);
     if let Some(nodes) = those(hosts, |facts| address.is_ipv4() && facts.profile.as_ref().is_some_and(is_bound)) {
         let text = sentence!("The server on {nodes} listens only on some addresses", nodes);
-        findings.push(warning(text, sentence!("Make sure that its settings include {address}.", address)));
+        findings.push(warning(
+            text,
+            sentence!("Make sure that the server is also configured to listen on {address}.", address),
+        ));
     }
     let Some(port) = found.port else { return findings };
     // ricci changes the addresses of databases itself.
@@ -227,8 +235,11 @@ fn logins(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Respond
         return vec![warning(
             sentence!("NFS has no passwords: every machine in {network} can read and write", network = found.target),
             wanted.remedy(
-                sentence!("To admit fewer machines, enter them as clients."),
-                sentence!("To admit fewer machines, enter them as clients. With ccs, add target=NETWORK."),
+                sentence!("To restrict access, enter the machines that may connect as clients."),
+                sentence!(
+                    "To restrict access, enter the machines that may connect as clients. With ccs, add \
+                     target=NETWORK."
+                ),
             ),
         )];
     }
@@ -238,7 +249,7 @@ fn logins(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Respond
     });
     let finding = |((file, setting), nodes): ((&String, &String), String)| {
         error(
-            sentence!("The server on {nodes} admits clients without a password: {setting}", nodes, setting),
+            sentence!("The server on {nodes} lets clients connect without a password: {setting}", nodes, setting),
             sentence!("Require a password in {file}.", file),
         )
     };
@@ -261,26 +272,33 @@ fn local_data(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Res
 /// `holds_other`: the disk, if there is one, is meant for another folder.
 fn local_folder(wanted: &ServiceFromTemplate, directory: &str, holds_other: bool) -> Finding {
     let text = sentence!(
-        "The data in {directory} stays on the local disk of each node. After a move, clients lose what they wrote",
+        "The data in {directory} stays on the local disk of each node. When the service moves, clients lose \
+             access to the data that they wrote",
         directory
     );
     match wanted.device {
         Some(_) if holds_other && wanted.is_from_console => warning(
             text,
             sentence!(
-                "If clients need it, enter it as the mount point under Advanced, or add a replicated folder later on the service's page."
+                "If clients need this data, enter its directory as the mount point under Advanced, or add a \
+                     replicated folder later on the service's page."
             ),
         ),
         Some(_) if holds_other => warning(
             text,
             sentence!(
-                "If clients need it, enter it as the mount point, or replicate it as a second folder. With ccs, use mountpoint=DIR or --addfolder."
+                "If clients need this data, enter its directory as the mount point, or add a second \
+                     replicated folder for it. With ccs, use mountpoint=DIR or --addfolder."
             ),
         ),
-        Some(_) => warning(text, sentence!("Leave the mount point empty, so that the disk holds the data.")),
-        None if wanted.skips_fencing() => {
-            warning(text, sentence!("Keep the same files on all nodes. Data that clients write needs fencing."))
-        }
+        Some(_) => warning(
+            text,
+            sentence!("Leave the mount point empty, so that the disk is mounted on the server's data directory."),
+        ),
+        None if wanted.skips_fencing() => warning(
+            text,
+            sentence!("Keep identical files on all nodes. If clients write data, the service needs fencing."),
+        ),
         None if wanted.is_from_console => warning(
             text,
             sentence!(
@@ -304,7 +322,7 @@ fn local_folder(wanted: &ServiceFromTemplate, directory: &str, holds_other: bool
 }
 
 fn disk(device: &str, mountpoint: &str, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
-    let shared = || sentence!("Enter a disk that all nodes reach, by its name in /dev/disk/by-id.");
+    let shared = || sentence!("Enter a disk that all nodes can access, using its name in /dev/disk/by-id.");
     let mut findings = Vec::new();
     if let Some(nodes) = those(hosts, |facts| facts.disk.is_none()) {
         findings.push(error(sentence!("The disk {device} does not exist on {nodes}", device, nodes), shared()));
@@ -371,11 +389,14 @@ pub(super) fn of_services(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
             FootprintItem::Server { agent, .. } if meets => Some(agent.clone()),
             _ => None,
         });
-        let apart = sentence!("Give the services restricted failover domains without a common node.");
+        let apart = sentence!("Put the two services in restricted failover domains that have no node in common.");
         match (thing, own_port.filter(|port| meets && port_of(other) == Some(*port))) {
             (Some(thing), _) => Some(error(
                 sentence!("The service {service} already uses {thing}", service, thing),
-                sentence!("Each service needs its own address and disk, and on a common node its own server."),
+                sentence!(
+                    "Each service needs its own IP address and disk. Services that can run on the same node \
+                     cannot use the same server either."
+                ),
             )),
             (None, Some(port)) => {
                 Some(warning(sentence!("The service {service} also uses port {port}", service, port), apart))

@@ -83,7 +83,7 @@ fn check_entries(wanted: &ServiceFromTemplate, service: &ServiceSpec) -> Result<
         );
     }
     if wanted.units.is_some() && matches!(wanted.template, ServiceTemplate::Nfs | ServiceTemplate::Vm) {
-        fields.push(FieldError::new("units", sentence!("this template has no additional units")));
+        fields.push(FieldError::new("units", sentence!("this template does not support additional systemd units")));
     } else if wanted.further_units().len() > UNITS_MAX {
         fields.push(FieldError::new("units", sentence!("enter at most {count} units", count = UNITS_MAX)));
     }
@@ -325,7 +325,7 @@ impl Procedure for Creation {
             Step::Folder => super::folders::create(ctx, layout()?).await,
             Step::FirstPass => {
                 super::folders::fill_first(ctx, layout()?.name()).await?;
-                Ok(sentence!("the rest is copied when the server has stopped").into())
+                Ok(sentence!("the remaining changes will be copied after the server has stopped").into())
             }
             Step::Passwords => {
                 let names = Vec::from_iter(self.setup.account.as_ref().map(|account| account.secret.clone()));

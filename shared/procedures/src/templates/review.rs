@@ -270,10 +270,10 @@ fn proposed_source<'a>(
     let largest = sources.iter().rev().max_by_key(|(node, bytes)| (*bytes, runs(node))).map(|(node, _)| node);
     let serving = sources.iter().rev().max_by_key(|(node, bytes)| (runs(node), *bytes)).map(|(node, _)| node);
     let Some((node, other)) = serving.zip(largest).filter(|_| serving != largest) else { return (largest, None) };
-    let text = sentence!("The server runs on {node}, but {other} has more data", node, other);
+    let text = sentence!("The server is running on {node}, but {other} holds more data", node, other);
     let remedy = wanted.remedy(
-        sentence!("Choose the node whose data is copied."),
-        sentence!("Choose the node whose data is copied. With ccs, add source=NODE."),
+        sentence!("Choose the node to copy the data from."),
+        sentence!("Choose the node to copy the data from. With ccs, add source=NODE."),
     );
     match wanted.template.server() {
         // Scripts rely on this choice of earlier releases.

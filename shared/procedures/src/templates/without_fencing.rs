@@ -34,7 +34,10 @@ pub(super) fn wants_gateway(wanted: &ServiceFromTemplate) -> bool {
 pub(super) fn check(wanted: &ServiceFromTemplate, text: &str, service: &ServiceSpec) -> Result<()> {
     if !wanted.skips_fencing() {
         return match wanted.gateway {
-            Some(_) => Err(Failure::field("gateway", sentence!("only a service without fencing gets a gateway"))),
+            Some(_) => Err(Failure::field(
+                "gateway",
+                sentence!("a gateway can be specified only for a service that fails over without fencing"),
+            )),
             None => Ok(()),
         };
     }
@@ -48,7 +51,9 @@ pub(super) fn check(wanted: &ServiceFromTemplate, text: &str, service: &ServiceS
     let fault = match entered_gateway(wanted) {
         None => sentence!("{address} is not an IP address", address),
         Some(_) if !conf.connectivity.targets.is_empty() => {
-            sentence!("the cluster already has connectivity targets, which the service follows")
+            sentence!(
+                "no gateway is needed, because the service uses the connectivity targets that the cluster already has"
+            )
         }
         Some(_) => return Ok(()),
     };
@@ -63,14 +68,16 @@ pub(super) fn add(wanted: &ServiceFromTemplate, conf: &Conf, hosts: &[Responding
     }
     review.add(vec![warning(
         sentence!("Without fencing, the server can run on two nodes while they are cut off from each other"),
-        sentence!("Make sure that it writes no data that clients need, and runs no job that must run only once."),
+        sentence!(
+            "Make sure that the server writes no data that clients need, and runs no job that must run only once."
+        ),
     )]);
     let Some(gateway) = gateway(wanted, conf, hosts) else { return };
     // A node that reaches no target takes nothing over.
     match those(hosts, |facts| facts.gateway != Some(gateway)) {
         Some(nodes) if wanted.gateway.is_some() => review.add(vec![error(
             sentence!("{gateway} does not answer pings from {nodes}", gateway, nodes),
-            sentence!("Enter a router or server that answers, or none."),
+            sentence!("Enter a router or server that answers pings, or enter none."),
         )]),
         Some(_) => {}
         None => {

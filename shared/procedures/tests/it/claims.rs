@@ -53,7 +53,10 @@ fn procedures_that_start_together_take_one_node_at_a_time() {
     assert!(ends.iter().all(is_done), "{ends:?}");
     assert_eq!(fake.world().deeds, ["fence n1", "fence n2", "reboot n3", "reboot n4"]);
     assert_eq!(fake.world().most_down, 1);
-    assert_eq!(jobs[2].saved().said[0], "Waiting in line for: Testing the fencing of n1 in alpha, started by a");
+    assert_eq!(
+        jobs[2].saved().said[0],
+        "Waiting for another task to finish: Testing the fencing of n1 in alpha, started by a"
+    );
 }
 
 #[test]
@@ -61,7 +64,7 @@ fn retry_waits_for_a_maintenance() {
     let fake = Fake::new(World::new(conf(5, WEB)));
     let test = Job::new(&fake, "a", fence_test("n1", true));
     fake.world().fencing_works = false;
-    assert!(failure(fake.block_on(test.run())).contains("the device reported no status"));
+    assert!(failure(fake.block_on(test.run())).contains("the fence device did not report a power status"));
     fake.world().fencing_works = true;
     let maintenance = Job::new(&fake, "b", reboots(&["n2", "n3"]));
     let retry = async {
@@ -113,7 +116,7 @@ fn claim_ends_without_its_holder_but_its_node_counts_while_it_is_down() {
         }
         let next = Job::new(&fake, "b", reboots(&["n1"]));
         let end = fake.block_on(next.run());
-        assert!(next.saved().said[0].starts_with("Waiting in line for: Rolling maintenance of alpha"));
+        assert!(next.saved().said[0].starts_with("Waiting for another task to finish: Rolling maintenance of alpha"));
         if comes_back {
             assert!(end.as_ref().is_some_and(is_done), "{end:?}");
         } else {

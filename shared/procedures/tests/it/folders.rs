@@ -197,7 +197,7 @@ fn folder_without_a_service_is_attached_with_its_files() {
     let fake = Fake::new(parted());
     Action::Enable.on(&mut fake.world());
     let (review, plan) = review_addition(&fake);
-    assert!(plan.is_none() && review.findings[0].text.starts_with("Both the folder"), "{review:?}");
+    assert!(plan.is_none() && review.findings[0].text.starts_with("Both the replicated folder"), "{review:?}");
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn service_that_is_enabled_during_the_last_pass_keeps_its_files() {
     let fake = Fake::new(plain());
     fake.world().colleague = Some(|world| world.data.contents.state == DataState::Filled);
     let job = Job::new(&fake, "task", add(&fake));
-    assert!(failure(&fake, &job).contains("was enabled during the copy"));
+    assert!(failure(&fake, &job).contains("was enabled while its files were being copied"));
     assert!(carry_through(&fake, &job) && is_on_folder(&fake.world()));
     assert_eq!(fake.world().data.violation(), None);
 }

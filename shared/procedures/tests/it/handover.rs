@@ -131,5 +131,5 @@ fn service_leaves_a_node_that_its_update_has_broken() {
 fn drill_does_not_begin_while_a_client_check_fails() {
     let (fake, [.., drill]) = (cluster("nginx", |_, _| false), moving_plans());
     let said = failure(&fake, &Job::new(&fake, "task", drill));
-    assert!(said.contains("already fails on n1"), "{said}");
+    assert!(said.contains("is already failing on n1"), "{said}");
 }

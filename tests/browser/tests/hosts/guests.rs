@@ -56,7 +56,7 @@ async fn guests_are_chosen_from_a_list_with_one_entry_of_the_password() -> Resul
             window.go(&test("save-and-test")).await
         };
         save("102", "101").await?;
-        window.wait_text("102 has the name of node2").await?;
+        window.wait_text("102 is named after the node node2").await?;
         window.pictures("guests-swapped").await?;
         save("101", "102").await?;
         window.wait_within(&test("task-done"), FAILOVER).await?;

@@ -189,7 +189,7 @@ async fn tasks_of_luci_and_ccs_that_start_together_take_one_node_at_a_time() -> 
 
         let said = on_third("cd /root; until grep -q ^exit drill && grep -q ^exit test; do sleep 1; done; cat drill test")?;
         eprintln!("{said}");
-        ensure!(said.matches("exit 0").count() == 2 && said.contains("Waiting in line for"), "{said}");
+        ensure!(said.matches("exit 0").count() == 2 && said.contains("Waiting for another task to finish"), "{said}");
         console.see_task_through(&format!("/tasks/{}", maintenance["id"].as_str().unwrap_or_default())).await?;
         console.see_task_through(&test).await?;
         client.wait_page(SystemTime::now(), FAILOVER, |page| page.starts_with("node"))?;

@@ -82,7 +82,7 @@ fn replace_with_ccs(stage: &Stage) -> Result<()> {
     lab.sh_ok(Endpoint::Luci, "rm -r /etc/corosync/qnetd/nssdb && cluster-witness setup")?;
     wait_votes(stage, WITNESS_DOWN)?;
     let refused = ccs(stage, Endpoint::Host(2), "--setwitness luci certificate=/root/old")?;
-    ensure!(!refused.ok() && refused.stderr.contains("the certificate is not from luci"), "{}", refused.stderr);
+    ensure!(!refused.ok() && refused.stderr.contains("the certificate was not created on luci"), "{}", refused.stderr);
     let done = ccs(stage, Endpoint::Luci, "--setwitness luci")?;
     ensure!(
         done.ok() && done.stdout.contains("node2 has the vote of the witness.\n"),

@@ -172,7 +172,7 @@ fn hanging_owner_is_replaced_by_its_client_check_and_yields_when_it_resumes() {
     // The kernel of the hanging host still answers ARP requests, so a new client may ask it first.
     lab.sh_ok(Endpoint::Client, "ip neighbour flush all").unwrap();
     site.serves(standby);
-    shows(&site.cluster, standby, "clustat --problems", "hangs, but still answers for the floating IP");
+    shows(&site.cluster, standby, "clustat --problems", "is hung but still responds on the floating IP");
     site.reconnect(standby, |lab| lab.thaw(owner));
 }
 
@@ -191,7 +191,7 @@ fn hanging_holder_is_replaced_again_after_a_restart_of_rgmanager() {
     site.cluster.wait_owner(standby, "web", standby, SOON).unwrap();
     lab.sh_ok(Endpoint::Client, "ip neighbour flush all").unwrap();
     site.serves(standby);
-    shows(&site.cluster, standby, "clustat --problems", "hangs, but still answers for the floating IP");
+    shows(&site.cluster, standby, "clustat --problems", "is hung but still responds on the floating IP");
 }
 
 /// rgmanager can remove the address for another holder between the agent's check and its removal.

@@ -51,7 +51,7 @@ fn copied_files_form_a_cluster_that_survives_a_power_cut_without_dns() {
     lab.put(2, "/etc/corosync/corosync.conf", alone, 0o644).unwrap();
     let corosync = sh(2, "systemctl restart corosync; pidof corosync");
     let foreign = refusal(&cluster, 2);
-    assert!(foreign.cause.text().contains("has the nodes node2 (2), but cluster.conf has node1 (1)"), "{foreign:?}");
+    assert!(foreign.cause.text().contains("node list node2 (2), but cluster.conf lists node1 (1)"), "{foreign:?}");
     assert_eq!(sh(2, "pidof corosync"), corosync);
 
     sh(3, START_PACEMAKER);

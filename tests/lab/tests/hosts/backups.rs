@@ -278,7 +278,7 @@ fn backups_on_a_host_over_ssh_report_their_failure_and_are_restored_on_fresh_nod
     let restore = format!("--restoredatabase db time=latest repository=ssh://postgres@10.77.0.201{FOLDER}");
     refused(&db, 1, &format!("{restore} passphrase=wrong"), "the passphrase is wrong. Enter the passphrase")?;
     refused(&db, 1, &restore, "needs its passphrase")?;
-    refused(&db, 1, &format!("--setbackup db {repository}"), "has the backups of another database")?;
+    refused(&db, 1, &format!("--setbackup db {repository}"), "contains the backups of a different database")?;
     let said = ccs(&db, 1, &format!("--restoredatabase db time=latest {repository}"))?;
     ensure!(said.contains("A client got an answer"), "{said}");
     for host in [1, 2] {
@@ -320,7 +320,7 @@ fn archive_keeps_histories_apart_after_an_accepted_loss_and_a_restore() -> Resul
     let (_folder, db) = boot_with_folder(2)?;
     db.sh(1, "install -d -o postgres /srv/own")?;
     db.sh(2, "install -d -o postgres /srv/own")?;
-    refused(&db, 1, "--setbackup db repository=/srv/own", "is not the folder that the primary writes to")?;
+    refused(&db, 1, "--setbackup db repository=/srv/own", "is not the backup folder that the primary writes to")?;
     ccs(&db, 1, &format!("--setbackup db repository={FOLDER}"))?;
     let (lost, insert) = (db.healthy()?, |number: u64| client(&db, &format!("insert into numbers values ({number});")));
     let survivor = 3 - lost;
@@ -347,7 +347,7 @@ fn archive_keeps_histories_apart_after_an_accepted_loss_and_a_restore() -> Resul
     ensure!(rows()? == [1, 4], "{:?}", rows()?);
     let older = "sed 's/ restored=\"[0-9]*\"//; s/config_version=\"/&9/' /etc/cluster/cluster.conf > /tmp/older";
     db.sh(survivor, older)?;
-    refused(&db, survivor, "-f /tmp/older --setconf", "was restored after this version")?;
+    refused(&db, survivor, "-f /tmp/older --setconf", "has been restored from a backup since this version")?;
     db.sh(lost, "systemctl start rgmanager")?;
     db.healthy()?;
     ensure!(numbers(&db.local(lost, POSTGRESQL.list)?) == BTreeSet::from([1, 4]));
@@ -374,7 +374,7 @@ fn hole_in_the_archive_is_followed_by_a_backup_and_closed_by_the_old_primary() -
     db.healthy()?;
     wait_backup(&db, old, "a backup after the hole", |it| it.periods.len() == 2 && !it.has_hole)?;
     ensure!(last(old).is_some_and(|it| it != first));
-    wait_problem(&db, old, &format!("node{old} could not continue the backups of db"), true)?;
+    wait_problem(&db, old, &format!("node{old} would not be able to continue the backups of db"), true)?;
 
     db.sh(old, "rm /usr/local/bin/pgbackrest")?;
     let is_closed = || lab.sh_ok(Endpoint::Host(old), &format!("ls {FOLDER}/archive/db/*/*/{file}-*.zst")).ok();

@@ -14,7 +14,11 @@ fn token_timeout_in_corosync_conf_resets_no_healthy_node_and_is_a_problem() {
         fresh.sh(host, "sed -i '/ consensus:/d; s/ token: .*/ token: 15000/' /etc/corosync/corosync.conf");
     }
     fresh.sh(1, "corosync-cfgtool -R");
-    fresh.shows(1, "clustat --problems", "node3 runs with token 15000 ms, but cluster.conf gives 5000 ms");
+    fresh.shows(
+        1,
+        "clustat --problems",
+        "node3 is running with token set to 15000 ms, but cluster.conf specifies 5000 ms",
+    );
     fresh.lab.power_off(3).unwrap();
     fresh.shows(1, "journalctl -u rgmanager", "node3 stopped responding");
 
@@ -22,7 +26,7 @@ fn token_timeout_in_corosync_conf_resets_no_healthy_node_and_is_a_problem() {
     fresh.shows(1, "clustat --problems", repair);
     fresh.sh(1, repair);
     fresh.shows(2, "corosync-cmapctl -g runtime.config.totem.token", "= 5000");
-    fresh.shows(1, "clustat --problems | grep -q 'runs with' || echo solved", "solved");
+    fresh.shows(1, "clustat --problems | grep -q 'is running with' || echo solved", "solved");
     assert!(
         fresh.served_by() == Some(1) && !fresh.lab.events().unwrap().contains("watchdog: reset"),
         "{}",
@@ -48,7 +52,7 @@ fn switch_is_off_for_two_minutes_during_planned_work() {
     let (before, usual) = (servers(), times());
 
     let said = fresh.sh(1, "ccs -h node1 --networkwork interruption=2m duration=2m");
-    assert!(said.contains("interruptions of 120 s. Meanwhile, a failover can take"), "{said}");
+    assert!(said.contains("interruptions of up to 120 s. While this setting is active, a failover can take"), "{said}");
     assert!(!fresh.run(1, "clustat --problems").1.contains("--networkwork"));
     let drbd = "ccs --addsubservice web drbd name=d resource=r0";
     fresh.refuses(1, drbd, "DRBD would fence a node during planned work");

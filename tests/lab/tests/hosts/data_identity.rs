@@ -95,7 +95,7 @@ fn postgresql_on_reinstalled_nodes_leaves_the_repository_alone_and_is_restored()
     db.local(db.healthy()?, "select pg_switch_wal();")?;
     wait_problem(&db, 1, "has the backups of other data", true)?;
     refused(&db, 1, "--runbackup db", "has the backups of other data")?;
-    refused(&db, 1, "--setbackup db keep=1d", "has the backups of another database")?;
+    refused(&db, 1, "--setbackup db keep=1d", "contains the backups of a different database")?;
     ensure!(files()? == before, "the empty database has written to the repository");
     restore(3)?;
     ccs(&db, 1, "--runbackup db").map(drop)

@@ -57,7 +57,10 @@ fn story(cluster: &Cluster) -> Result<()> {
     client(83, "insert into t values ('lost')", "INSERT")?;
     lab.sh_ok(Endpoint::Host(2), "systemctl stop rgmanager")?;
     lab.sh_ok(first, "clusvcadm --unstandby node1 && clusvcadm --unstandby node3")?;
-    clustat(&["no primary, because the last commits may be only on node2", "clusvcadm --accept-loss db"])?;
+    clustat(&[
+        "no primary, because the latest committed transactions may exist only on node2",
+        "clusvcadm --accept-loss db",
+    ])?;
     see(cluster, first, "clustat --problems; test $? = 2", &["Bring node2 back"])?;
     see(cluster, first, "clusvcadm --accept-loss db", &["Success"])?;
     client(83, "select '[' || string_agg(v, ' ') || ']' from t", "[kept]")?;

@@ -20,7 +20,7 @@ fn advised_command_starts_the_database_and_the_absent_node_gets_its_copy_later()
         cluster,
         1,
         "echo absolutely | fence_ack_manual node3; clustat --why db",
-        "first start of the database needs node3",
+        "is waiting for node3 before it starts for the first time",
     );
 
     let command = "clusvcadm --accept-loss db";

@@ -38,13 +38,18 @@ fn upgrade(db: &DatabaseCluster, program: &str) -> Result<()> {
     for host in hosts.clone() {
         db.sh(host, &format!("file=$(realpath {program}); cp $file $file.new && mv $file.new $file"))?;
     }
-    see(db, Endpoint::Host(1), "clustat --problems", ("db still runs the previous program on node1, node2", true))?;
+    see(
+        db,
+        Endpoint::Host(1),
+        "clustat --problems",
+        ("db is still running the previous version of its server program on node1, node2", true),
+    )?;
     ensure!(hosts.clone().map(server).collect::<Result<Vec<_>>>()? == before, "a server restarted without a request");
     db.sh(1, &format!("{CCS} --restartdatabase db"))?;
     for (host, old) in hosts.zip(before) {
         ensure!(server(host)? != old, "node{host} has not restarted");
     }
-    see(db, Endpoint::Host(1), "clustat --problems", ("previous program", false))?;
+    see(db, Endpoint::Host(1), "clustat --problems", ("previous version of its server program", false))?;
     ensure!(db.healthy()? == primary, "the primary has moved");
     db.explained(writer.wait_commit(SystemTime::now(), db.limit))?;
     db.verify(writer).map(drop)

@@ -31,7 +31,12 @@ fn release_on_the_owner_alone_is_a_problem_or_is_listed_as_not_checked() {
     for (file, change) in [("server.py", "sed -i s/86400/86401/"), ("lib/shop.jar", "truncate -s 40M")] {
         let line = format!("{change} /opt/shop/{file}");
         sh(cluster, 1, &line);
-        shows(cluster, 1, TRY, &format!("node2 has other program files for shop than node1: /opt/shop/{file}"));
+        shows(
+            cluster,
+            1,
+            TRY,
+            &format!("The program files of shop on node2 differ from those on node1: /opt/shop/{file}"),
+        );
         shows(cluster, 1, READY, "a configuration difference on node2 causes a failure");
         sh(cluster, 2, &line);
         wait_no_problems(cluster);
@@ -75,7 +80,12 @@ fn release_is_found_behind_wrappers_shells_and_variables() {
     wait_no_problems(cluster);
     sh(cluster, 1, "sed -i s/86400/86401/ /opt/*/server.py");
     for name in ["wrapped", "shell", "variable", "file"] {
-        shows(cluster, 1, TRY, &format!("other program files for {name} than node1: /opt/{name}/server.py"));
+        shows(
+            cluster,
+            1,
+            TRY,
+            &format!("program files of {name} on node2 differ from those on node1: /opt/{name}/server.py"),
+        );
     }
     shows(cluster, 1, READY, "the programs in /outside, because");
 }

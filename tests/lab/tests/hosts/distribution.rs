@@ -144,16 +144,22 @@ fn leave_node1(db: &DatabaseCluster) -> Result<()> {
 
 /// The last old node returns from its standby without an upgrade.
 fn old_copies_keep_their_data(db: &DatabaseCluster) -> Result<()> {
-    wait_problem(db, 1, "node2 could not continue the backups of db", true)?;
+    wait_problem(db, 1, "node2 would not be able to continue the backups of db", true)?;
     for name in ["maria", "cache"] {
-        run(db, 1, &format!("clusvcadm -r {name} -m node2 2>&1 | grep 'node1 could not follow the newer server'"))?;
+        run(
+            db,
+            1,
+            &format!(
+                "clusvcadm -r {name} -m node2 2>&1 | grep 'node1 could not replicate from the newer database version'"
+            ),
+        )?;
     }
     leave_node1(db)?;
     let term = db.status(2).map(|it| it.term);
     run(db, 1, "clusvcadm --unstandby node1")?;
     db.healthy()?;
     for name in ["maria", "cache"] {
-        wait_problem(db, 2, &format!("The server of {name} on node1 is too old"), true)?;
+        wait_problem(db, 2, &format!("The server version of {name} on node1 is too old"), true)?;
     }
     wait_problem(db, 2, "and this node 7.0; upgrade this node", true)?;
     ensure!(db.status(2).map(|it| it.term) == term, "PostgreSQL has returned to the former locales");

@@ -89,7 +89,7 @@ fn swapped_boards_are_a_lasting_problem_and_are_not_used_if_a_node_can_read_its_
     sh(&cluster, 1, "mv /usr/bin/ipmitool /usr/bin/ipmitool.real && cp /root/ipmitool /usr/bin && touch /dev/ipmi0");
     sh(&cluster, 1, RELOAD);
     cluster.wait_members(1, &[1, 2], SOON).unwrap();
-    shows(&cluster, 2, "clustat --problems", "bmc-node2 has the address of the BMC of node1");
+    shows(&cluster, 2, "clustat --problems", "for bmc-node2 belongs to the BMC of node1");
     assert!(sh(&cluster, 1, "! fence_node node2 2>&1").contains("does not rely on fence method power of node2"));
     assert_eq!(cluster.fencings().unwrap(), fencings);
 

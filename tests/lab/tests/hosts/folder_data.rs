@@ -147,9 +147,9 @@ fn earlier_configuration_is_refused() -> Result<()> {
     let folder = replicated()?;
     let hosts = folder.hosts();
     // -i leaves the refusal to the cluster.
-    refused(hosts, &format!("{CCS} -i {UNDO}"), "were moved after this version")?;
+    refused(hosts, &format!("{CCS} -i {UNDO}"), "have been moved since this version")?;
     hosts.sh(1, &format!("clusvcadm -r files -m node2; {CCS} --rmfolder files"))?;
-    refused(hosts, &format!("{CCS} {UNDO}"), "were moved after this version")?;
+    refused(hosts, &format!("{CCS} {UNDO}"), "have been moved since this version")?;
     hosts.sh(2, "systemctl is-active app; grep new /srv/files/ledger").map(drop)
 }
 
@@ -173,7 +173,7 @@ fn shell_in_the_folder_is_ended_and_named_but_not_a_retry() -> Result<()> {
     let said = hosts.sh(1, &format!("cd /srv/files; {CCS} {ADD} 2>&1; echo new >/srv/files/ledger"))?;
     hosts.sh(1, &format!("{OPEN_SHELL}; clusvcadm -r files -m node2; clusvcadm -r files -m node1"))?;
     hosts.shows(1, "journalctl -u rgmanager | grep bash", "keeps /srv/files busy; killing it")?;
-    assert!(said.contains("Run: cd /srv/files") && said.contains("keep working in the originals"), "{said}");
+    assert!(said.contains("Run: cd /srv/files") && said.contains("continue to use the original files"), "{said}");
 
     let nested = OPEN_SHELL.replace("/srv/files", "/srv/files/sub");
     let sandboxed = OPEN_SHELL.replace("exec bash", "exec unshare -m --propagation slave bash");

@@ -33,7 +33,12 @@ fn revoked_manager_loses_its_connections_and_a_node_that_was_off() -> anyhow::Re
 
     let said =
         sh(cluster, 1, "ccs -h node1 --revokemanager $(ccs -h node1 --lsmanagers | awk '/laptop/ {print $1}') 2>&1");
-    for text in ["laptop is revoked on node1, node2.", "node3 revokes it as soon as", "the key of corosync", "passw"] {
+    for text in [
+        "laptop is revoked on node1, node2.",
+        "node3 will revoke this manager as soon as",
+        "the corosync authentication key",
+        "passw",
+    ] {
         assert!(said.contains(text), "{said}");
     }
     shows(cluster, 1, "systemctl -q is-active stream || echo closed", "closed");

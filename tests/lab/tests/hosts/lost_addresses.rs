@@ -160,7 +160,7 @@ fn address_waits_for_the_own_one_stays_stopped_and_ends_a_fight() -> Result<()> 
 fn address_of_a_frozen_service_stays_away_after_a_long_absence() -> Result<()> {
     let cluster = &cluster_with(ClusterOptions::web(2), "", &[("web", "<ip address='10.78.0.80/24'/>")]);
     sh(cluster, 1, "clusvcadm -Z web; ip -4 address flush eth2");
-    shows(cluster, 1, "clustat --problems", "another machine may have it");
+    shows(cluster, 1, "clustat --problems", "another machine may be using it");
     sh(cluster, 2, "ip address add 10.78.0.80/24 dev eth2");
     let watch = cluster.lab.watch_address("10.78.0.80".parse()?);
     sh(cluster, 1, "ip address add 10.78.0.11/24 dev eth2");

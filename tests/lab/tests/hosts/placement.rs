@@ -31,7 +31,7 @@ fn rules_hold_through_standby_and_a_rebalance_moves_only_on_request() {
 
     sh("ccs --addrule apart web batch always");
     runs_on("batch", second);
-    assert!(sh(&format!("! clusvcadm -r batch -m node{first} 2>&1")).contains("which must run on another node"));
+    assert!(sh(&format!("! clusvcadm -r batch -m node{first} 2>&1")).contains("which must not share a node"));
     sh(&format!("clusvcadm --standby node{first}"));
     runs_on("web", second);
     assert!(sh("! clustat --why batch").contains("kept apart"));

@@ -163,7 +163,7 @@ fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
     fresh.refuses(1, &setup("ssl_insecure=1"), "by their names: plug=101,102");
     fresh.refuses(1, &setup("ssl_insecure=1 plug=101,109"), "101 (node1, host1), 102 (node2, host2)");
     fresh.refuses(1, &setup("plug=101,102").replace(".13 ", ".13:8006 "), "a port as ipport=");
-    fresh.refuses(1, &setup("ssl_insecure=1 plug=102,101"), "guest 102 has the name of node2");
+    fresh.refuses(1, &setup("ssl_insecure=1 plug=102,101"), "virtual machine 102 is named after the node node2");
     on_hypervisor(&fresh, "touch audit-only one-host");
     fresh.refuses(1, &setup("ssl_insecure=1 plug=101,102"), "VM.PowerMgmt");
     on_hypervisor(&fresh, "rm audit-only");
@@ -235,7 +235,7 @@ fn agent_that_no_table_lists_is_set_up_and_its_secret_is_kept() {
         fresh.sh(1, &setup).contains("No change.") && !fresh.sh(1, "cat /etc/cluster/cluster.conf").contains("canary")
     );
     fresh.sh(1, "ccs --getconf | sed 's/lanplus=/method=\"cycle\" &/' > /tmp/cycle");
-    fresh.shows(1, "ccs_config_validate -f /tmp/cycle", "fence_plug does not verify that method cycle has reset node1");
+    fresh.shows(1, "ccs_config_validate -f /tmp/cycle", "fence_plug does not verify that node1 was actually reset");
     let devices = ["plug pin", "absent api_token", "gone token", "ipmilan hexadecimal_kg"];
     fresh.sh(1, "ccs -f /tmp/c --createcluster c");
     for (number, device) in devices.iter().enumerate() {

@@ -70,7 +70,7 @@ fn healthy_primary(fresh: &FreshHosts) -> usize {
 fn postgresql_behind_haproxy_loses_no_commit_in_five_failovers() {
     let fresh = routed_cluster();
     let add = "ccs -h node1 --adddatabase db type=postgresql";
-    fresh.refuses(1, &format!("{add} probe_port=8008"), "network of the load balancer");
+    fresh.refuses(1, &format!("{add} probe_port=8008"), "load balancer's network");
     fresh.refuses(1, &format!("{add} probe_port=5432 clients=10.80.0.0/16"), "already in use");
     fresh.sh(1, &format!("{add} probe_port=8008 clients=10.80.0.0/16"));
     let manual = include_str!("../../../../docs/guides/probe-port.md");

@@ -160,7 +160,7 @@ fn restore_after_the_loss_of_all_rosters_keeps_the_data_of_each_node() -> Result
     (1..=2).try_for_each(|host| db.sh(host, "systemctl stop rgmanager").map(drop))?;
     (1..=2).try_for_each(|host| db.sh(host, "rm -r /var/lib/cluster/databases").map(drop))?;
     (1..=2).try_for_each(|host| db.sh(host, "systemctl start --no-block rgmanager").map(drop))?;
-    wait_sh(&db, 1, "clustat --problems | grep 'saved roles of the instances are lost'")?;
+    wait_sh(&db, 1, "clustat --problems | grep 'record of which instance was the primary is lost'")?;
     ccs(&db, 1, &format!("--restoredatabase db {first}"))?;
     db.healthy()?;
     (1..=2).try_for_each(|host| db.sh(host, &format!("test -f {DATA}.before-restore/PG_VERSION")).map(drop))?;
@@ -235,9 +235,9 @@ fn damaged_backup_and_missing_wal_fail_the_test_but_not_the_restore() -> Result<
     wait_problem(&db, 1, "The WAL archive of db has a gap", true)?;
     let end = db.wait(1, "the end of the period", |it| Some(it.backup()?.periods.last()?.until))?;
     let review = ccs(&db, 1, &format!("--restoredatabase db time={}000 --dry-run", end.0 / 1000))?;
-    let advised = review.split_once("To include it, enter ").and_then(|(_, rest)| rest.split_once(" UTC"));
+    let advised = review.split_once("To include that commit, enter ").and_then(|(_, rest)| rest.split_once(" UTC"));
     let advised = advised.context("no advice on the last commit")?.0;
-    ensure!(ccs(&db, 1, "--restoredatabase db time=latest")?.contains("The commits after the gap are left out"));
+    ensure!(ccs(&db, 1, "--restoredatabase db time=latest")?.contains("Commits after the gap will not be restored"));
     expect_rows(&db, &[1, 3])?;
     insert(&db, 7)?;
     ccs(&db, 1, &format!("--restoredatabase db time='{advised} UTC'"))?;
@@ -265,7 +265,7 @@ fn second_cluster_gets_the_settings_and_its_history_never_wins() -> Result<()> {
     let restore = format!("--restoredatabase db time=latest repository={FOLDER}");
     refused(&staging, 1, &restore, "only reads the repository, add clone=yes")?;
     live.sh(1, "clusvcadm -d db")?;
-    refused(&staging, 1, &restore, "run there: ccs --rmbackup db")?;
+    refused(&staging, 1, &restore, "run on it: ccs --rmbackup db")?;
     live.sh(1, "clusvcadm -e db")?;
     insert(&live, 1)?;
     archive(&live, 1)?;
@@ -355,7 +355,10 @@ fn period_ends_at_the_last_commit_before_a_hole_as_soon_as_a_test_has_found_it()
     ensure!(ccs(&db, 1, &format!("--restoredatabase db {last}"))?.contains("no commit after that time"));
     expect_rows(&db, &[1, 2])?;
     let said = ccs(&db, 1, &format!("--restoredatabase db {until}"))?;
-    ensure!(said.contains("later in this second") && !said.contains("no commit after that time"), "{said}");
+    ensure!(
+        said.contains("a fraction of a second before the last commit") && !said.contains("no commit after that time"),
+        "{said}"
+    );
     expect_rows(&db, &[1])?;
 
     wait_backup(&db, 1, "the backup after the restore", |it| it.next > it.checked)?;

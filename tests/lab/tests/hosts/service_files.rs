@@ -92,7 +92,7 @@ fn declaration(cluster: &Cluster) {
     serves(cluster, 1, "first");
     sh(cluster, 2, &format!("grep first {SITE}"));
     sh(cluster, 1, "mkdir /opt/large; truncate -s 1T /opt/large/a");
-    for (paths, words) in [("/etc", "belong to the node"), ("/opt/large", "replicated folder")] {
+    for (paths, words) in [("/etc", "specific to each node"), ("/opt/large", "replicated folder")] {
         assert!(sh(cluster, 1, &format!("! ccs -h node1 --syncfiles web paths={paths}")).contains(words), "{paths}");
     }
 }
@@ -113,7 +113,7 @@ fn edits_on_the_owner(cluster: &Cluster) {
         1,
         &format!("touch /opt/a.conf; {}; echo 'include /opt/a.conf;' >/etc/nginx/conf.d/z.conf", site("third")),
     );
-    shows(cluster, 1, PROBLEMS, "node2 lacks the latest changes");
+    shows(cluster, 1, PROBLEMS, "node2 has not received the latest changes");
     arrives(cluster, &format!("test ! -e /etc/nginx/conf.d/z.conf && cat {SITE}"), "second");
     sh(cluster, 1, "rm /etc/nginx/conf.d/z.conf /etc/default/nginx");
     follow_advice(cluster, "/etc/default/nginx is missing or empty");
@@ -121,27 +121,27 @@ fn edits_on_the_owner(cluster: &Cluster) {
     sh(cluster, 1, &format!("{}; clusvcadm -r web -m node2", site("moved")));
     serves(cluster, 2, "moved");
     sh(cluster, 2, &format!("echo 'lisen 82;' >>{SITE}"));
-    shows(cluster, 1, PROBLEMS, "The standbys of web do not get the changes");
+    shows(cluster, 1, PROBLEMS, "are not copied to the failover nodes of web");
     cut_power(cluster, 2);
     serves(cluster, 1, "moved");
 }
 
 fn edits_elsewhere(cluster: &Cluster) {
-    shows(cluster, 1, PROBLEMS, "node2 has changes to the files of web that node1 lacks");
+    shows(cluster, 1, PROBLEMS, "The files of web on node2 contain changes that are missing on node1");
     sh(cluster, 2, &format!("grep lisen {SITE}"));
     assert!(sh(cluster, 1, "! ccs -h node1 --syncfiles web").contains("from=NODE"));
     sh(cluster, 2, &site("standby"));
     shows(cluster, 1, &format!("{PROBLEMS} | grep -c 'rejects its configuration'"), "0");
     // A move decides nothing.
     sh(cluster, 1, "clusvcadm -r web -m node2");
-    shows(cluster, 1, PROBLEMS, "while the node was a standby");
+    shows(cluster, 1, PROBLEMS, "while the service was not running on this node");
     sh(cluster, 1, &format!("grep moved {SITE}"));
-    follow_advice(cluster, "while the node was a standby");
+    follow_advice(cluster, "while the service was not running on this node");
 
     // The new owner lacks a file that names a node.
     sh(cluster, 2, "echo 'allow 10.77.0.12;' >/etc/nginx/conf.d/own.conf; clusvcadm -r web -m node1");
     serves(cluster, 1, "standby");
-    follow_advice(cluster, "node1 has other settings for web than node2 in files that name a node");
+    follow_advice(cluster, "web on node1 differ from those on node2 in files that are not copied");
     sh(cluster, 1, "grep allow /etc/nginx/conf.d/own.conf");
 
     [2, 1].into_iter().for_each(|host| drop(sh(cluster, host, &site("ansible"))));
@@ -154,7 +154,7 @@ fn edits_elsewhere(cluster: &Cluster) {
     cut_power(cluster, 1);
     serves(cluster, 2, "ansible");
     sh(cluster, 2, "systemctl start ricci");
-    follow_advice(cluster, "web runs on node2 with older files than node1 has");
+    follow_advice(cluster, "web runs on node2, where these files are older than on node1");
     sh(cluster, 2, "systemctl reload nginx");
     serves(cluster, 2, "missed");
 
@@ -178,7 +178,7 @@ fn start_on_an_unfinished_copy(cluster: &Cluster) {
     cut_power(cluster, 1);
     serves(cluster, 2, "stale");
     sh(cluster, 2, "systemctl kill -s CONT ricci");
-    shows(cluster, 1, PROBLEMS, "web runs on node2 with older files");
+    shows(cluster, 1, PROBLEMS, "web runs on node2, where these files are older");
     sh(cluster, 2, &format!("grep stale {SITE}; ! ls -a /etc/nginx | grep -e ^z -e staged"));
 }
 
@@ -218,7 +218,7 @@ fn late_node_catches_up_and_all_standbys_wait_for_a_file_that_names_one() {
     sh(cluster, 2, &format!("! clustat --problems | grep also= && rm {own}"));
 
     sh(cluster, 1, &format!("echo 'server {{ listen 81; allow 10.77.0.12; return 200 new; }}' >{new}"));
-    shows(cluster, 1, PROBLEMS, "node3 has other settings for web than node1 in files that name a node");
+    shows(cluster, 1, PROBLEMS, "web on node3 differ from those on node1 in files that are not copied");
     sh(cluster, 1, &format!("rm {SITE}; clusvcadm -r web -m node3; systemctl stop rgmanager corosync"));
     serves(cluster, 3, "first");
     shows(cluster, 3, PROBLEMS, "version=");
@@ -336,9 +336,9 @@ fn refused_move(cluster: &Cluster) {
     let said = sh(cluster, 1, &format!("{edit}; {}; clusvcadm -r web -m node2", site("refused")));
     assert!(said.contains("Success") && said.contains("Warning: ") && said.contains("z.conf"), "{said}");
     serves(cluster, 2, "first");
-    shows(cluster, 1, PROBLEMS, "with older files");
+    shows(cluster, 1, PROBLEMS, "these files are older");
     let said = sh(cluster, 1, &format!("! {PROBLEMS}"));
-    assert_eq!(said.matches("with older files").count(), 1, "{said}");
+    assert_eq!(said.matches("these files are older").count(), 1, "{said}");
 }
 
 /// The task fails, because node2 lacks a file.
@@ -348,7 +348,7 @@ fn late_retry(cluster: &Cluster) {
         said.split_once("--retry").and_then(|(_, rest)| rest.lines().next()).unwrap_or_else(|| panic!("{said}"));
     sh(cluster, 2, &format!("touch /opt/a.conf; {}", site("newer")));
     let said = sh(cluster, 1, &format!("! ccs -h node1 --retry{retry}"));
-    assert!(said.contains("newer than the preview"), "{said}");
+    assert!(said.contains("edited after the preview"), "{said}");
     sh(cluster, 1, "ccs -h node1 --syncfiles web from=node2; clusvcadm -r web -m node1");
     serves(cluster, 1, "newer");
 }
@@ -361,7 +361,7 @@ fn restless_file(cluster: &Cluster) {
     );
     sh(cluster, 1, &site("beside"));
     arrives(cluster, &format!("cat {SITE}"), "beside");
-    follow_advice(cluster, "change all the time on node1, and are not copied: /etc/nginx/status");
+    follow_advice(cluster, "not copied, because they change constantly on node1: /etc/nginx/status");
 }
 
 fn edit_behind_a_link(cluster: &Cluster) {
@@ -369,7 +369,7 @@ fn edit_behind_a_link(cluster: &Cluster) {
         sh(cluster, host, &format!("mv {SITE} /opt/site.conf; ln -s /opt/site.conf {SITE}"));
     }
     sh(cluster, 1, &site("linked"));
-    follow_advice(cluster, "node2 has other settings for web than node1: /opt/site.conf");
+    follow_advice(cluster, "The settings of web on node2 differ from those on node1: /opt/site.conf");
     assert!(!sh(cluster, 1, "clusvcadm -r web -m node2").contains("Warning"));
     serves(cluster, 2, "linked");
 }

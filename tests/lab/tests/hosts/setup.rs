@@ -42,7 +42,7 @@ fn setup_reviews_first_and_adds_only_what_is_missing() {
     }
     let pair = "prod nodes=node1,node2";
     sh(2, "touch /usr/bin/pmxcfs");
-    setup(pair, 1, &["node2 is a host of Proxmox VE", "Use its guests"]);
+    setup(pair, 1, &["node2 is a Proxmox VE host", "Use virtual machines on this host"]);
     sh(2, "rm /usr/bin/pmxcfs");
     let boards = format!("agent=fence_ipmilan ip={},{} cipher=3 username={BMC_USER}", bmc_address(1), bmc_address(2));
     let fenced = format!("{pair} {boards} password={BMC_PASSWORD}");

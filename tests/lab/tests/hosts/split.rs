@@ -132,7 +132,7 @@ fn two_hosts_that_confirmed_each_other_off_serve_again_when_an_operator_has_chos
     let (file, node) = unused.trim().split_once(" on node").unwrap();
     sh(&cluster, node.parse().unwrap(), &format!("grep 'max_restarts=\"{node}\"' {file}"));
     sh(&cluster, 1, "ccs --incversion");
-    shows(&cluster, 2, "clustat --problems | grep -c 'network split, and version'", "0");
+    shows(&cluster, 2, "clustat --problems | grep -c 'network split, and the changes'", "0");
 
     sh(&cluster, 1, "clusvcadm -e web -m node2");
     let client = cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap();

@@ -114,7 +114,7 @@ fn lost_reserves_and_waiting_changes_are_named_and_repaired() {
     sh(&cluster, 3, "systemctl kill --kill-who=main -s STOP rgmanager");
     sh(&cluster, 1, "ccs --incversion >/run/said 2>&1 &");
     for (host, line) in [(2, "clustat --problems"), (1, "cat /run/said")] {
-        shows(&cluster, host, line, "Configuration version 2 waits for node3, which has not saved it");
+        shows(&cluster, host, line, "Configuration version 2 is not active yet, because node3 has not saved it");
     }
     follow(&cluster, 2, "daemon-silent");
     no_problem(&cluster);

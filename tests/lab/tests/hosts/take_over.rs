@@ -99,7 +99,10 @@ fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
             1,
             &format!("sed 's/__instance=\"state\"//' new.conf >a.conf; sed s/{BMC_PASSWORD}/wrong/ new.conf >b.conf"),
         );
-        site.refusal(&format!("{take_over} -f a.conf"), "on node2, but its agent reports it on no node");
+        site.refusal(
+            &format!("{take_over} -f a.conf"),
+            "on node2, but the resource agent reports that it runs on no node",
+        );
         site.refusal(&format!("{take_over} -f b.conf"), "the fence device bmc2 of node2 does not answer");
         let table = site.run(1, &format!("{take_over} --dry-run"));
         println!("{table}");

@@ -44,7 +44,7 @@ fn database_is_not_created_anew_while_its_primary_is_absent() {
     let story = Story::parse(&commands.replace("; ", "\n")).expect("a story");
     let confs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/conf");
     let transcript = story.run(&confs, false).expect("no commit is lost");
-    for text in ["the first start of the database needs n1", "primary with every acknowledged commit"] {
+    for text in ["the database is waiting for n1 before it starts", "primary with every acknowledged commit"] {
         assert!(transcript.contains(text), "{text}: {transcript}");
     }
 }

@@ -151,7 +151,7 @@ fn each_weakness_is_named_with_its_remedy() {
         (with_methods(""), vec!["If n1 fails, web stays down. n1 has no fence method. Add a fence method".into()]),
         (
             Cluster { top: "<fence_daemon require_witness='1'/>", ..Cluster::sound() },
-            vec!["If n1 fails, web stays down. Recovery waits until n1 has rebooted".into()],
+            vec!["If n1 fails, web stays down. Services are not recovered until n1 has rebooted".into()],
         ),
         (Cluster { top: "<fence_daemon post_fail_delay='300'/>", ..Cluster::sound() }, vec![]),
         (
@@ -209,7 +209,7 @@ fn pulled_plug_is_survived_with_a_watchdog_or_sbd_and_each_failure_has_its_time(
         assert_eq!(methods(&survival), ["board", "board", "last"], "{device}");
     }
     let one_disk = told(&with("agent='fence_sbd' devices='/dev/a'", "plug='n#'"));
-    let expected = "If a disk of fence device last fails, web stays down. Nodes reset when they lose their only SBD";
+    let expected = "If a disk of fence device last fails, web stays down. The nodes reboot themselves when they lose";
     assert!(matches!(&one_disk[..], [only] if only.starts_with(expected)), "{one_disk:?}");
 
     // The node without services waits 2 s for the other one, unless that is off.
@@ -444,7 +444,7 @@ fn database_whose_commits_would_wait_does_not_survive() {
     assert_eq!(points(3, "strict"), [""; 0]);
     let waits = |id| {
         format!(
-            "If n{id} fails, db stays down. Commits wait for a replica, and none is left. Give the database another \
+            "If n{id} fails, db stays down. Database commits must be confirmed by a replica, but no replica would be left. Give the database another \
              replica, or let the primary continue alone with `mode=sync`."
         )
     };
@@ -460,7 +460,10 @@ fn node_without_rgmanager_gives_a_database_no_vote_and_can_win_the_witness() {
     };
     let rm = "<service name='db'><database name='db' type='postgresql'/></service>".into();
     let found = without(3, Cluster { rm, ..Cluster::sound() }.start());
-    assert!(found.contains("If n2 fails, db stays down. Recovery is blocked: rgmanager runs on too few"), "{found}");
+    assert!(
+        found.contains("If n2 fails, db stays down. Recovery is blocked: rgmanager is running on too few"),
+        "{found}"
+    );
 
     let pair = Cluster { nodes: 2, top: "<qdevice host='witness'/>", links: 1, ..Cluster::sound() };
     let found = without(1, boot_with(2, false, &sim::conf::from_text(&pair.text(1)), |it| it.witness.exists = true));
@@ -499,8 +502,8 @@ fn failure_of_a_service_is_predicted_by_its_recovery_policy() {
         (tree, "autostart='0'", "", "is not running"),
         ("", "", "", "has no resource"),
         ("<script ref='app'/>", "", shared, "other also uses"),
-        ("<script name='app' file='/app' __independent_subtree='1'/>", "", "", "repaired in place"),
-        ("<script name='app' file='/app' __max_failures='2' __failure_expire_time='60'/>", "", "", "is tolerated"),
+        ("<script name='app' file='/app' __independent_subtree='1'/>", "", "", "repaired locally"),
+        ("<script name='app' file='/app' __max_failures='2' __failure_expire_time='60'/>", "", "", "be tolerated"),
     ] {
         let refusal = predict(&start(inside, attributes, more)).refused;
         assert!(refusal.as_ref().is_some_and(|refusal| refusal.text.contains(why)), "{why}: {refusal:?}");
@@ -509,7 +512,9 @@ fn failure_of_a_service_is_predicted_by_its_recovery_policy() {
         let mut sim = start(tree, "", "");
         sim.request(NodeId(1), command);
         settle(&mut sim);
-        assert!(predict(&sim).refused.is_some_and(|refusal| refusal.text.contains("frozen or locked")));
+        assert!(
+            predict(&sim).refused.is_some_and(|refusal| refusal.text.contains("is frozen, or all services are locked"))
+        );
     }
 }
 

@@ -37,10 +37,12 @@ pub struct Roles {
 impl Roles {
     /// Text for the audit log.
     fn text(&self) -> Text {
-        let everywhere = self.everywhere.map_or_else(|| sentence!("no role on all clusters"), role_everywhere);
+        let everywhere =
+            self.everywhere.map_or_else(|| sentence!("no global role (for all clusters)"), role_everywhere);
         let clusters = self.clusters.iter().map(|(cluster, role)| role_on(*role, cluster));
         let tagged = self.operator_tags.iter().filter(|(_, tags)| !tags.is_empty());
-        let tagged = tagged.map(|(cluster, tags)| sentence!("operator of the tags {tags} on {cluster}", tags, cluster));
+        let tagged =
+            tagged.map(|(cluster, tags)| sentence!("operator for services tagged {tags} on {cluster}", tags, cluster));
         Text::clauses(std::iter::once(everywhere).chain(clusters).chain(tagged).map(Text::from))
     }
 }
@@ -105,8 +107,11 @@ impl App {
             }
             // The account would not be limited, although its page says so.
             if roles.everywhere.max(roles.clusters.get(name).copied()) >= Some(Role::Operator) {
-                let text =
-                    sentence!("the account can operate all services of {name}; make it a viewer to limit it", name);
+                let text = sentence!(
+                    "tags cannot limit this account, because its role already lets it operate all services of \
+                         {name}; change its role to viewer first",
+                    name
+                );
                 return Err(AppError::field(field, text));
             }
             found.insert(self.cluster(name).await?.id, tags);

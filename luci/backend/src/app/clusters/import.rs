@@ -118,7 +118,10 @@ impl App {
         let missing = || {
             AppError::field(
                 "password",
-                sentence!("enter the password of user ricci on {node} or a token", node = ricci.node()),
+                sentence!(
+                    "enter either a one-time token or the password of the user ricci on {node}",
+                    node = ricci.node()
+                ),
             )
         };
         ricci.call(calls::PAIR, &secret.ok_or_else(missing)?.request("luci")).await?;
@@ -142,7 +145,10 @@ impl App {
             return Err(AppError::field("form", &mistake.text));
         }
         if import.report.has_errors() && !ignore_errors {
-            return Err(AppError::field("form", "correct the errors in the files, or import the rest"));
+            return Err(AppError::field(
+                "form",
+                "correct the errors in the files, or choose to import only the parts without errors",
+            ));
         }
         let edits = in_edits(&import.edits, &passwords(import))?;
         let task = self.create_cluster(who, name, entries, &super::setup::Setup::default()).await?;

@@ -40,7 +40,10 @@ pub(super) fn check_entries(entries: &[NodeEntry]) -> Vec<FieldError> {
         if entry.secret.is_none() {
             wrong.push(FieldError::new(
                 format!("node-{place}-secret"),
-                sentence!("enter the password of user ricci on {node} or a token", node = entry.node.name),
+                sentence!(
+                    "enter either a one-time token or the password of the user ricci on {node}",
+                    node = entry.node.name
+                ),
             ));
         }
         if entries[..place].iter().any(|other| other.node.name == entry.node.name) {

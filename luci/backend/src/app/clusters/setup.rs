@@ -57,7 +57,13 @@ impl Setup {
         let wrong = nodes.iter().filter_map(|node| match self.second_addresses.get(node) {
             Some(address) => check_host_name(FIELD, address).err(),
             None if self.second_addresses.is_empty() => None,
-            None => Some(FieldError::new(FIELD, sentence!("enter a second address for {node}, or for no node", node))),
+            None => Some(FieldError::new(
+                FIELD,
+                sentence!(
+                    "enter a second address for {node} too, or leave the second address empty for all nodes",
+                    node
+                ),
+            )),
         });
         unknown.chain(wrong).collect()
     }

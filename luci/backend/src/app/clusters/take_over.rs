@@ -32,16 +32,18 @@ impl App {
             return Err(AppError::field("form", &mistake.text));
         }
         let document = import.document.as_ref().filter(|_| !import.report.has_errors());
-        let document = document.ok_or_else(|| AppError::field("form", "a take-over requires files without errors"))?;
+        let document = document.ok_or_else(|| {
+            AppError::field("form", "the cluster cannot be taken over while its configuration files contain errors")
+        })?;
         if name.is_some_and(|name| document.root().and_then(|root| document.attribute(root, "name")) != Some(name)) {
-            return Err(AppError::field("name", "a take-over cannot rename the cluster"));
+            return Err(AppError::field("name", "you cannot rename the cluster while taking it over"));
         }
         let wrong = check_entries(&entries);
         if !wrong.is_empty() {
             return Err(AppError::Invalid { fields: wrong });
         }
         if entries.len() != import.nodes.len() || !entries.iter().all(|it| import.nodes.contains(&it.node.name)) {
-            return Err(AppError::field("form", "a take-over cannot rename, add or remove nodes"));
+            return Err(AppError::field("form", "you cannot rename, add or remove nodes while taking over a cluster"));
         }
         let mut rows = Vec::new();
         for entry in entries {
@@ -60,7 +62,9 @@ impl App {
         let (Input::TakeOver { nodes: rows, .. }, true) =
             (input(&task)?, can_hand_back(&task, &self.repo.steps(id).await?))
         else {
-            return Err(AppError::Conflict("this task has not taken over a cluster".into()));
+            return Err(AppError::Conflict(
+                "there is nothing to undo, because this task has not taken over a cluster".into(),
+            ));
         };
         let mut nodes = Vec::new();
         for row in rows {

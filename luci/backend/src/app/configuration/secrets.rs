@@ -184,7 +184,9 @@ impl App {
     /// Moves all plain-text secrets from the configuration to the nodes, as one new version.
     pub async fn move_secrets(&self, who: &Principal, cluster: &Cluster) -> Result<ChangeOutcome, AppError> {
         if self.repo.draft(cluster.id, who.id).await?.is_some() {
-            return Err(AppError::Conflict("apply or discard your draft before you move passwords".into()));
+            return Err(AppError::Conflict(
+                "apply or discard your draft before you move the passwords out of cluster.conf".into(),
+            ));
         }
         let current = self.current_conf(cluster).await?;
         let sealed = self.sealed_whole(cluster, &current.stored).await?;

@@ -67,7 +67,7 @@ fn of_task(task: &Task, steps: &[Step], nodes: &[Node]) -> Option<TaskActivity> 
         }
         Plan::Database(database) => {
             let service = database.creation.service.name;
-            let activity = sentence!("making the replicas of {name}", name = service.bare());
+            let activity = sentence!("creating the replicas of {name}", name = service.bare());
             let work = work(WorkKind::Creation, activity.into(), sentence!("luci continues by itself.").into(), None);
             Some(TaskActivity { service: Some(service), ..work })
         }
@@ -122,7 +122,7 @@ fn of_drill(step: &Step, name: &str) -> Option<(Text, Text)> {
     let (activity, next) = match drills::Step::try_from(step.step.clone()).ok()? {
         Cause | Observe => (
             sentence!("measuring the recovery from a failure of {name}", name),
-            sentence!("luci measures the recovery, then restores the placement."),
+            sentence!("luci measures the recovery, then moves the services back to their original nodes."),
         ),
         AwaitNode => (
             sentence!("{node} is rebooting", node = name),

@@ -173,7 +173,10 @@ impl App {
     ) -> Result<MemberResponse<T>, AppError> {
         let snapshot = self.watchers.snapshot(cluster.id);
         if snapshot.is_some_and(|snapshot| matches!(snapshot.link, StreamState::NotRunning { .. })) {
-            let text = sentence!("{cluster} is not running on any node; join the nodes first", cluster = cluster.name);
+            let text = sentence!(
+                "{cluster} is not running on any node; have the nodes join the cluster first",
+                cluster = cluster.name
+            );
             return Err(AppError::Unreachable(text.into()));
         }
         let mut last: Option<AppError> = None;

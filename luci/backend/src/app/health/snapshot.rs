@@ -147,7 +147,9 @@ impl App {
     ) -> Result<(), AppError> {
         let kind = self.problem(cluster, key).await?.kind;
         if !kind.can_be_accepted() {
-            return Err(AppError::Conflict("only risks can be accepted, not failures".into()));
+            return Err(AppError::Conflict(
+                "this problem is an actual failure; only a risk can be marked as accepted".into(),
+            ));
         }
         let reason = reason.trim();
         let now = clock::now_ms();

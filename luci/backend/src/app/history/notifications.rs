@@ -51,7 +51,7 @@ fn wrong_fields(new: &NewChannel) -> Vec<FieldError> {
             refuse(mail.server.is_empty(), "server", "a mail server is required");
             refuse(mail.port == 0, "port", "the port must be a number from 1 to 65535");
             let open_login = mail.security == Security::None && !mail.login.is_empty();
-            refuse(open_login, "security", "a login requires STARTTLS or TLS");
+            refuse(open_login, "security", "select STARTTLS or TLS to log in to the mail server");
             refuse(mail.from.parse::<Mailbox>().is_err(), "from", "this is not a valid e-mail address");
             let invalid = mail.to.is_empty() || mail.to.iter().any(|to| to.parse::<Mailbox>().is_err());
             refuse(invalid, "to", "enter valid e-mail addresses, separated by commas");

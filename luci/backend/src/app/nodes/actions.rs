@@ -74,7 +74,8 @@ fn refuse_beside_task(node: &NodeName, leases: &[Lease]) -> Result<(), AppError>
     };
     let other = Text::from(sentence!("{title}, started by {origin}", title, origin));
     Err(AppError::Conflict(
-        sentence!("a task needs {node}: {other}; wait until it ends, or cancel it", node, other).into(),
+        sentence!("{node} is in use by a task ({other}); wait for the task to finish, or cancel it", node, other)
+            .into(),
     ))
 }
 
@@ -159,7 +160,10 @@ impl App {
     ) -> Result<String, AppError> {
         check_host_name("node-0-host", host).map_err(|field| AppError::Invalid { fields: vec![field] })?;
         let Some(secret) = secret else {
-            return Err(AppError::field("node-0-secret", "enter the password of user ricci on that node or a token"));
+            return Err(AppError::field(
+                "node-0-secret",
+                "enter either a one-time token or the password of the user ricci on that node",
+            ));
         };
         let node = self.node(cluster, name).await?;
         if node.host != host || node.port != port {
@@ -184,7 +188,10 @@ impl App {
             check_host_name("node-0-name", node.name.as_str()).err(),
             check_host_name("node-0-host", &node.host).err(),
             secret.is_none().then(|| {
-                crate::app::FieldError::new("node-0-secret", "enter the password of user ricci on that node or a token")
+                crate::app::FieldError::new(
+                    "node-0-secret",
+                    "enter either a one-time token or the password of the user ricci on that node",
+                )
             }),
         ]
         .into_iter()

@@ -119,7 +119,7 @@ impl App {
     async fn offer(&self, request: &StoredRequest) -> Result<Option<NodeName>, AppError> {
         // After a long stop of luci, a node must not lose its power unexpectedly.
         if matches!(request.command, Command::Fence { .. }) && clock::now_ms() - request.at > OFFER_MS {
-            let text = "luci was stopped before a member confirmed the request; it is not sent again";
+            let text = "luci was stopped before any node confirmed the request; the request will not be sent again";
             self.end(request, RequestState::Lost, &text.into()).await?;
             return Ok(None);
         }

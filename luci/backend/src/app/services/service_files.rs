@@ -44,7 +44,7 @@ impl App {
             return Ok(FileVersions::default());
         }
         let found = tokio::time::timeout(limit, versions(&self.reach(cluster), conf, name)).await;
-        let gaps = vec!["The versions are unknown, because a node does not respond.".into()];
+        let gaps = vec!["Cannot list the file versions, because a node is not responding.".into()];
         Ok(found.unwrap_or(FileVersions { files: service.files.clone(), versions: Vec::new(), gaps }))
     }
 }

@@ -136,10 +136,12 @@ async fn adopt(app: &App, task: &Task, node: &Node, paired: &[Node]) -> Result<T
     let rest = names.len().saturating_sub(1 + paired.len());
     Ok(match rest {
         0 => sentence!("cluster {cluster_name} added", cluster_name).into(),
-        _ => {
-            sentence!("cluster {cluster_name} added; nodes still to pair on the Nodes page: {rest}", cluster_name, rest)
-                .into()
-        }
+        _ => sentence!(
+            "cluster {cluster_name} added; pair its remaining nodes ({rest}) with luci on the Nodes page",
+            cluster_name,
+            rest
+        )
+        .into(),
     })
 }
 

@@ -226,7 +226,12 @@ impl App {
     pub(in crate::app) async fn own_task(&self, id: &str) -> Result<Task, AppError> {
         let task = Some(self.stored_task(id).await?).filter(|task| !task.is_of_ccs());
         task.ok_or_else(|| {
-            AppError::Conflict(sentence!("ccs runs this task; use ccs --retry or ccs --canceltask").into())
+            AppError::Conflict(
+                sentence!(
+                    "this task was started with ccs, so luci cannot control it; use ccs --retry or ccs --canceltask"
+                )
+                .into(),
+            )
         })
     }
 
@@ -344,7 +349,7 @@ impl App {
     pub async fn stop_maintenance(&self, who: &Principal, id: &str) -> Result<(), AppError> {
         let task = self.own_task(id).await?;
         if task.kind != TaskKind::Maintenance || !self.repo.request_stop(id).await? {
-            return Err(AppError::Conflict("only a running maintenance can be stopped".into()));
+            return Err(AppError::Conflict("only a maintenance task that is still running can be stopped".into()));
         }
         self.audit_task(who, "stop-task", id).await?;
         self.watchers.touch(task.cluster_id);

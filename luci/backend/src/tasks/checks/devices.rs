@@ -178,7 +178,7 @@ impl Devices {
 async fn query(app: &App, cluster: &Cluster, tester: &Node, device: &FenceInstance) -> Result<DeviceAnswer, AppError> {
     let schema = app.agent_schema(cluster, AgentClass::Fence, &device.agent).await?;
     if schema.is_some_and(|schema| !schema.has_action("status")) {
-        return Ok(DeviceAnswer::NotAsked(sentence!("its agent cannot report a status").into()));
+        return Ok(DeviceAnswer::NotAsked(sentence!("its fence agent does not support status queries").into()));
     }
     let test =
         FenceTest { agent: device.agent.clone(), arguments: device.query_arguments(), action: FenceTestAction::Status };

@@ -83,8 +83,9 @@ pub(super) fn connectivity(document: &Document, values: &Attributes) -> SectionF
     let form = SectionForm::new(
         "connectivity",
         "Connectivity targets",
-        "Routers or servers outside the cluster that all nodes should reach. If a node loses a target, services move \
-            to a node that still reaches it. If all nodes lose it, nothing moves.",
+        "Routers or servers outside the cluster that every node should be able to reach. If a node cannot \
+             reach one of them, its services move to a node that can; if no node can, the services stay where \
+             they are.",
         vec![Group::new("", "", CONNECTIVITY, values)],
     );
     SectionForm { targets: Some(targets), removable, ..form }

@@ -119,7 +119,10 @@ impl Outline {
 
     fn push(&mut self, row: Row) -> Result<(), AppError> {
         if self.rows.len() == ROWS_MAX {
-            let text = sentence!("this form takes {limit} resources; add more after saving", limit = ROWS_MAX);
+            let text = sentence!(
+                "this form is limited to {limit} resources; save the service, then add the rest",
+                limit = ROWS_MAX
+            );
             return Err(AppError::Conflict(text.into()));
         }
         self.rows.push(row);

@@ -203,7 +203,8 @@ fn visible(mut guests: Vec<Guest>, user: &str, rights: &str) -> Result<Vec<Guest
     guests.sort();
     if guests.is_empty() {
         return Err(sentence!(
-            "{user} sees no guests; give it these rights on each node's guest: {rights}",
+            "the user {user} cannot see any virtual machines; grant the user these permissions on the virtual \
+                 machine of each node: {rights}",
             user,
             rights
         ));

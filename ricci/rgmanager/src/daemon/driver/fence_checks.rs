@@ -236,8 +236,11 @@ impl Driver {
             let switches = switches.join(", ");
             let cause =
                 sentence!("Fence device {device} of {node} fails with {switches} turned off", device, node, switches);
-            let remedy = sentence!("Earlier releases turned such options on. Set those that the device needs to 1.")
-                .with_command(sentence!("Then run:"), format!("fence_node -S -v {node}"));
+            let remedy = sentence!(
+                "Earlier releases turned these options on even if they were set to off. Set each option that the \
+                 device needs to 1."
+            )
+            .with_command(sentence!("Then run:"), format!("fence_node -S -v {node}"));
             (!switches.is_empty()).then(|| Alarm::new(AlarmKind::Other, cause, remedy, self.clock.now()))
         });
         if self

@@ -172,7 +172,9 @@ impl Driver {
         if self.engine.may_be_replaced(self.clock.now(), service, gone_for > SILENCE) {
             watched.note_absence(Some(sentence!("another node may have taken it over")));
         } else if gone_for > ABSENCE_MAX {
-            watched.note_absence(Some(sentence!("it has been missing for so long that another machine may have it")));
+            watched.note_absence(Some(sentence!(
+                "the address has been missing for so long that another machine may be using it"
+            )));
         } else if let Some(link) = watched.restore(present, &floating) {
             self.announce_restored(service, address, &link, gone_for);
             // The status checks were ignored during the absence.

@@ -122,13 +122,16 @@ impl Driver {
                     others = self_exclusion::names(lost.iter().copied())
                 ),
                 Alarm::remedy_with(
-                    sentence!("Repair the network. If {host} is up and does not leave by itself, run on {host}:", host),
+                    sentence!(
+                        "Repair the network. If {host} is up and does not leave the cluster by itself, run on {host}:",
+                        host
+                    ),
                     "systemctl stop corosync".to_owned(),
                 ),
             ),
             None => (
                 sentence!("corosync on {node} cannot form a cluster membership", node),
-                sentence!("Two other nodes may not reach each other.")
+                sentence!("Two of the other nodes may be unable to reach each other.")
                     .with_command(sentence!("Find the cause with:"), "clustat --diagnose"),
             ),
         };
@@ -152,10 +155,19 @@ impl Driver {
             let node = self.name_of(id);
             let cause = match member.has_state {
                 true => {
-                    sentence!("Configuration version {version} waits for {node}, which has not saved it", version, node)
+                    sentence!(
+                        "Configuration version {version} is not active yet, because {node} has not saved it",
+                        version,
+                        node
+                    )
                 }
                 false => {
-                    sentence!("Configuration version {version} waits for {node}, which is still joining", version, node)
+                    sentence!(
+                        "Configuration version {version} is not active yet, because {node} is still joining the \
+                         cluster",
+                        version,
+                        node
+                    )
                 }
             };
             let remedy =

@@ -87,9 +87,9 @@ fn hardware_is_preferred_and_softdog_in_a_virtual_machine_needs_acceptance() {
         (true, &[SOFT, HARD][..], false, Ok("i6300ESB timer")),
         (false, &[SOFT][..], false, Ok("Software Watchdog")),
         (true, &[SOFT][..], true, Ok("Software Watchdog")),
-        (true, &[SOFT][..], false, Err("softdog pauses")),
+        (true, &[SOFT][..], false, Err("softdog cannot reset a paused")),
         (false, &[][..], true, Err("it has no watchdog")),
-        (false, &[("odd", "0x8080")][..], false, Err("stops if rgmanager is killed")),
+        (false, &[("odd", "0x8080")][..], false, Err("turns itself off if rgmanager is killed")),
         (false, &[("alarm", "0x8580")][..], false, Err("is not a watchdog")),
     ] {
         let root = machine(is_virtual, devices);

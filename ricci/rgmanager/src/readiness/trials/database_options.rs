@@ -35,7 +35,8 @@ impl Trial {
         let text = match (own.differing_files(of_owner).as_slice(), own.differing_servers(of_owner).as_slice()) {
             ([], []) => return,
             ([], names) => sentence!(
-                "MariaDB has started with other option files than on the owner ({options}); run: ccs --restartdatabase {name}",
+                "MariaDB was started with option files that differ from those on the owner node ({options}); \
+                     run: ccs --restartdatabase {name}",
                 options = list(names),
                 name
             ),

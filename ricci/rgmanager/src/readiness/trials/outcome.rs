@@ -189,8 +189,10 @@ impl TrialOutcome {
             ));
         }
         if owner.is_none() {
-            let text =
-                sentence!("the ports and files that the owner uses, because its readiness checks have no result");
+            let text = sentence!(
+                "the ports and files that the service uses on its owner node, because the readiness checks of \
+                     that node have no result"
+            );
             all.push(TrialCheck::skipped(CheckCode::Input, text));
         }
         let of_owner = owner.map(Self::found);

@@ -101,7 +101,7 @@ impl WatchedAddress {
             None => Some(sentence!("the interface {link} is down", link)),
             Some(found) if !self.has_own_address(&found, present, floating) => {
                 let is_late = !found.works() || (self.absence.is_some() && self.due() <= Some(now));
-                is_late.then(|| sentence!("{link} has lost the node's own address, too", link))
+                is_late.then(|| sentence!("the node's own IP address is also missing from the interface {link}", link))
             }
             Some(found) => match self.saved.restore(found.index) {
                 Ok(()) => {

@@ -149,7 +149,7 @@ impl Agent {
                 (MonitorResult::Promoted, finished) => return Err(Box::new(with_code(finished, OCF_SUCCESS))),
                 (MonitorResult::Stopped | MonitorResult::Failed, finished) => return Err(Box::new(finished)),
                 (MonitorResult::Unpromoted, finished) if Instant::now() > end => {
-                    let cause = "the agent has given this node no promotion score";
+                    let cause = "the resource agent has not set a promotion score for this node";
                     return Err(Box::new(with_failure(finished, OCF_ERR_GENERIC, cause)));
                 }
                 (MonitorResult::Unpromoted, _) => {}
@@ -174,7 +174,7 @@ impl Agent {
             match self.abort.run_until_cancelled(free).await {
                 None => return Err(Box::new(self.canceled())),
                 Some(Err(_)) => {
-                    let cause = "the promotion of another instance has not ended".to_owned();
+                    let cause = "another instance is still being promoted".to_owned();
                     return Err(Box::new(self.check.refused(OCF_ERR_GENERIC, cause)));
                 }
                 Some(Ok(())) => self.set_role(Some(Role::Promoting)).await,

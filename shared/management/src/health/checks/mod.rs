@@ -415,7 +415,7 @@ fn check_certificates(facts: &Facts) -> Vec<Finding> {
                 Some(about(Check::Certificate, node, file)(
                     Severity::Warning,
                     sentence!("{file} on {node} {when}", file, node, when),
-                    sentence!("Remove it and its key, restart ricci, and pair {node} again.", node),
+                    sentence!("Delete the certificate and its key, restart ricci, and pair {node} again.", node),
                 ))
             })),
             Err(why) => findings.push(unknown(Check::Certificate, node, why)),

@@ -161,7 +161,7 @@ fn between(cluster: &Cluster<'_>, node: &NodeName, theirs: &NodeFacts) -> Option
     };
     let port = u32::from(outline.port);
     let problem = sentence!(
-        "{node} and {other} are both up, but corosync gets no packets through on UDP port {port}.",
+        "{node} and {other} are both up, but corosync packets on UDP port {port} do not get through between them.",
         node = first,
         other = second,
         port

@@ -79,14 +79,15 @@ pub fn removal_remedy(host: &NodeName, interface: &str, manager: Option<&Network
     match manager {
         Some(NetworkManager::Networkd { file, keeps_addresses: false }) => {
             let advice = sentence!(
-                "systemd-networkd does that when it restarts or netplan is applied. To prevent it, run on {host}:",
+                "systemd-networkd removes floating IP addresses when it restarts or netplan is applied. To \
+                     prevent this, run on {host}:",
                 host
             );
             Alarm::remedy_with(advice, keep_command(file))
         }
         Some(NetworkManager::NetworkManager) => sentence!(
-            "NetworkManager does that when it activates or reapplies the connection of {interface}. Move the services \
-             away from {node} before you change its network settings",
+            "NetworkManager removes floating IP addresses when it activates or reapplies the connection of \
+                 {interface}. Move the services away from {node} before you change its network settings",
             interface,
             node = host
         ),

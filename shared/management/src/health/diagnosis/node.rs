@@ -165,7 +165,8 @@ impl Machine<'_> {
             let version = own.version;
             let expected = theirs.version;
             let problem = sentence!(
-                "cluster.conf on {node} (version {version}) has other nodes or ports than on {other} (version {expected}).",
+                "cluster.conf on {node} (version {version}) lists different nodes or ports than cluster.conf \
+                     on {other} (version {expected}).",
                 node,
                 version,
                 other,
@@ -223,7 +224,11 @@ impl Machine<'_> {
             return Some(self.found("host-name-wrong", problem).run_on(node, command));
         }
         let address = own.resolved.first().or(own.known.as_ref())?;
-        let problem = sentence!("No network interface of {node} has its address {address}.", node, address);
+        let problem = sentence!(
+            "The address {address} of {node} is not configured on any of its network interfaces.",
+            node,
+            address
+        );
         Some(self.found("address-missing", problem).run_on(node, RESTART.to_owned()).advise(correct))
     }
 
@@ -232,7 +237,8 @@ impl Machine<'_> {
         let ring = self.facts.ring.as_ref()?;
         let outline = self.facts.outline()?;
         if ring.packaged {
-            let problem = sentence!("corosync on {node} still runs with the configuration of its package.", node);
+            let problem =
+                sentence!("corosync on {node} is still running with the default configuration from its package.", node);
             return Some(self.found("corosync-stock", problem).run_on(node, START.to_owned()));
         }
         if !ring.generated && ring.cluster != outline.cluster {

@@ -219,7 +219,7 @@ impl Services<'_> {
             Test::Exclusive { with, .. } => with.first().map(|other| {
                 let problem = sentence!("{service} cannot run on the same node as {other}.", service, other);
                 let cause = Cause::new("service-conflict", problem).run(format!("clusvcadm -d {}", word(other)));
-                cause.advise(sentence!("To stop {other} in its favor, run:", other))
+                cause.advise(sentence!("To stop {other} so that this service can start, run:", other))
             }),
             _ => None,
         };

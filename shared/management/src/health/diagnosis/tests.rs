@@ -324,7 +324,10 @@ fn member_without_facts_does_not_count_as_healthy() {
 fn member_that_has_lost_its_address_is_named() {
     let mut all = [1, 2, 3].map(|node| machine(node, &[1, 2, 3]));
     all[0].addresses[0].local = false;
-    assert_eq!(first(&seen_by(1, all)).problem.as_str(), "No network interface of node1 has its address 10.0.0.1.");
+    assert_eq!(
+        first(&seen_by(1, all)).problem.as_str(),
+        "The address 10 of node1 is not configured on any of its network interfaces.0.0.1."
+    );
 }
 
 #[test]

@@ -33,9 +33,10 @@ impl AllowedAdditions {
 /// The cause and the remedy.
 pub fn objection_texts(thing: &str, name: &str, node: &NodeName) -> (Sentence, Sentence) {
     (
-        sentence!("{name} now uses {thing}, which stays on {node} at a failover", name, thing, node),
+        sentence!("{name} now uses {thing}, which stays on {node} when the service fails over", name, thing, node),
         sentence!(
-            "With new images, the service cannot fail over until you undo that. If each node has its own, add {thing} to local in the Compose resource",
+            "If the service has new images, it cannot fail over until you undo this change. If each node has \
+                 its own {thing}, add it to the local setting of the Compose resource",
             thing
         ),
     )

@@ -99,7 +99,11 @@ pub(super) fn values<'a>(service: &'a Service, attribute: &'a str) -> impl Itera
 
 fn shares_all(service: &Service) -> Sentence {
     let name = service.name.bare();
-    sentence!("the service {name} exists, and an added project shares its address and folder; omit this value", name)
+    sentence!(
+        "the service {name} already exists, and a project that you add to it shares its address and folder; leave \
+         this value empty",
+        name
+    )
 }
 
 impl NewApplication {
@@ -119,7 +123,11 @@ impl NewApplication {
         match others.find(|it| values(it, "address").any(|own| is_given(&own))).map(|it| it.name.bare()) {
             Some(name) => Err(invalid(
                 "address",
-                sentence!("{name} has this address; to add the project to it, enter {name} as the name", name),
+                sentence!(
+                    "the service {name} already uses this address; to add the project to that service, enter \
+                     {name} as the name",
+                    name
+                ),
             )),
             None => probe_port::parse(conf, given, &self.probe_port),
         }
@@ -152,7 +160,10 @@ impl NewApplication {
             (Some(folder), _) => Ok((DataSharing::OfService, Some(clean_path(folder)))),
             (None, Some(folder)) if !bare(&self.data).eq_ignore_ascii_case("shared") => Err(invalid(
                 "directory",
-                sentence!("only {folder} follows the service; move the project into it, and start it there", folder),
+                sentence!(
+                    "only {folder} moves with the service; move the project into that folder, and start it there",
+                    folder
+                ),
             )),
             _ => Ok((DataSharing::Shared, None)),
         }
@@ -182,7 +193,12 @@ impl NewApplication {
         let source = match nodes(conf, "source", &self.source)?.as_slice() {
             [] => None,
             [node] if chosen.contains(node) => Some(node.clone()),
-            _ => return Err(invalid("source", sentence!("choose one of the nodes that get an instance"))),
+            _ => {
+                return Err(invalid(
+                    "source",
+                    sentence!("choose one of the nodes that you selected for an instance or replica"),
+                ));
+            }
         };
         let store = super::store::parse(&self.store, &directory)?;
         let ip = parse_address(&address).unwrap_or(IpAddr::from([0; 4]));
@@ -218,7 +234,7 @@ impl NewApplication {
                 Ok(DataSharing::Replicated(Box::new(folder.parse(conf)?)))
             }
             "shared" if [size, space, erase].iter().all(|text| bare(text).is_empty()) => Ok(DataSharing::Shared),
-            "shared" => Err(invalid("size", sentence!("only a replicated folder has a size and takes space"))),
+            "shared" => Err(invalid("size", sentence!("size and space can be set only for a replicated folder"))),
             text => Err(invalid(
                 "data",
                 sentence!("{text} is not available; choose one of: {choices}", text, choices = "replicated, shared"),

@@ -57,7 +57,10 @@ impl Hosts {
         kinds.dedup();
         if kinds.len() > 1 {
             let text = sentence!("The nodes have different processor types: {values}", values = kinds.join(", "));
-            findings.push(error(text, sentence!("An image runs on only one of them. Choose nodes of the same type.")));
+            findings.push(error(
+                text,
+                sentence!("A container image runs on only one processor type. Choose nodes of the same type."),
+            ));
         }
         let is_named = |node: &NodeName| wanted.source.as_ref().is_none_or(|source| source == node);
         let mut all = Vec::from_iter(
@@ -77,7 +80,10 @@ impl Hosts {
             )),
             [(node, ProjectFacts { failure: Some(why), .. })] => Some(error(
                 sentence!("Compose cannot read the project on {node}: {why}", node, why),
-                sentence!("Correct it until this works in {directory}: docker compose up -d", directory),
+                sentence!(
+                    "Correct the Compose project until this command works in {directory}: docker compose up -d",
+                    directory
+                ),
             )),
             [_] => None,
             _ => Some(error(
@@ -101,7 +107,10 @@ fn of_docker(node: &NodeName, facts: &Result<ProjectFacts, Text>) -> Option<Find
         ),
         _ => sentence!("Install Docker Engine and its Compose plugin."),
     };
-    facts.architecture.is_none().then(|| error(sentence!("{node} has no Docker with Compose 2", node), remedy))
+    facts
+        .architecture
+        .is_none()
+        .then(|| error(sentence!("Docker with Compose version 2 is not available on {node}", node), remedy))
 }
 
 /// A path of the node that the project uses.
@@ -221,7 +230,7 @@ pub fn review_service(wanted: &ApplicationSpec, projects: &[&InspectedProject], 
     let unknown =
         wanted.needed.iter().filter(|it| !it.eq_ignore_ascii_case(NONE_NEEDED) && parts().all(|own| own != *it));
     let mut findings = Vec::from_iter(unknown.map(|name| {
-        let text = sentence!("The project does not run a service {name}", name);
+        let text = sentence!("The Compose project has no running service named {name}", name);
         error(text, sentence!("For needed=, choose from: {names}", names = Vec::from_iter(parts()).join(", ")))
     }));
     if port.is_none() && !wanted.joins {
@@ -260,7 +269,11 @@ fn of_surroundings(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Fi
     }
     findings.extend(found.project.parts.iter().filter(|part| part.stop_grace_s > SHUTDOWN_S).map(|part| {
         warning(
-            sentence!("The stop_grace_period of {by} is longer than a node waits when it shuts down", by = part.name),
+            sentence!(
+                "The stop_grace_period of {by} is longer than the time that a node waits for its services when it \
+                 shuts down",
+                by = part.name
+            ),
             sentence!("Put the node in standby before you shut it down."),
         )
     }));
@@ -320,7 +333,8 @@ fn of_project(wanted: &ApplicationSpec, found: &InspectedProject, node: &NodeNam
     findings.extend(found.own_writes.iter().map(|(name, bytes)| {
         warning(
             sentence!(
-                "The container {name} has written {size} outside of its volumes, which every stop discards",
+                "The container {name} has written {size} outside of its volumes; this data is lost whenever \
+                     the service stops",
                 name,
                 size = size_text(*bytes)
             ),
@@ -370,15 +384,15 @@ fn of_path(
         let text = sentence!("{by} needs {path}, which {nodes} does not have", by, path, nodes = missing.join(", "));
         error(text, sentence!("Provide it on every node, or remove it from the Compose file."))
     } else if is_device {
-        let text = sentence!("{by} uses the device {path}, which does not follow the service", by, path);
-        warning(text, sentence!("Make sure that it does the same on every node."))
+        let text = sentence!("{by} uses the device {path}, which does not move with the service", by, path);
+        warning(text, sentence!("Make sure that the device or driver works the same way on every node."))
     } else if path.ends_with("/docker.sock") {
-        let text = sentence!("{by} controls Docker, so it is root on its node", by);
-        warning(text, sentence!("Containers that it starts do not follow the service."))
+        let text = sentence!("{by} can control Docker, which gives it root access to its node", by);
+        warning(text, sentence!("Containers that this container starts do not move with the service."))
     } else if !is_local && !is_system && !is_shared {
         let text =
             sentence!("{by} reads {path}, which is outside of {directory} and is not copied", by, path, directory);
-        warning(text, sentence!("Keep it the same on every node."))
+        warning(text, sentence!("Keep the contents of this path identical on every node."))
     } else {
         return None;
     })
@@ -388,7 +402,7 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
     let unlisted = found.project.volumes.iter().filter(|volume| !wanted.local.contains(&volume.name));
     let mut findings = Vec::from_iter(unlisted.filter_map(|volume| match &volume.place {
         VolumeLocation::External => Some(error(
-            sentence!("The external volume {name} stays on its node", name = volume.name),
+            sentence!("The external volume {name} does not move with the service", name = volume.name),
             sentence!(
                 "Replace “external: true” with “name: {name}” so that it moves with the service. If its data may stay \
                  on each node, enter local={name}",
@@ -401,13 +415,17 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
                 name = volume.name,
                 driver
             ),
-            sentence!("Make sure that it does the same on every node."),
+            sentence!("Make sure that the device or driver works the same way on every node."),
         )),
         _ => None,
     }));
     findings.extend(found.left_volumes.iter().filter(|name| !wanted.local.contains(name)).map(|name| {
         warning(
-            sentence!("The volume {name} stays on its node, because its service has no container", name),
+            sentence!(
+                "The volume {name} does not move with the service, because the Compose service that uses it has \
+                 no container",
+                name
+            ),
             sentence!("To have it move with the service, first run: docker compose create SERVICE"),
         )
     }));
@@ -418,17 +436,20 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
         {
             findings.push(warning(
                 sentence!(
-                    "{by} mounts all of {directory}, where the volumes and secrets of all containers will be",
+                    "{by} mounts all of {directory}, which will contain the volumes and secrets of all containers",
                     by = part.name,
                     directory
                 ),
-                sentence!("Mount a subfolder, or make sure that it neither serves nor changes .cluster there."),
+                sentence!(
+                    "Mount a subfolder instead, or make sure that the container does not publish or change the \
+                     .cluster folder there."
+                ),
             ));
         }
         let borrows = part.volumes_from.iter().filter_map(|from| from.strip_prefix("container:"));
         findings.extend(borrows.map(|name| {
             let text = sentence!(
-                "{by} uses the volumes of the container {name}, which stays on its node",
+                "{by} uses the volumes of the container {name}, which does not move with the service",
                 by = part.name,
                 name
             );
@@ -436,7 +457,8 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
         }));
         findings.extend(found.project.anonymous_paths(part).first().filter(|_| part.replicas > 1).map(|path| {
             let text = sentence!(
-                "Each container of {by} has its own volume for {path}, which every stop discards",
+                "Each container of {by} has its own unnamed volume for {path}; its data is lost whenever the \
+                     service stops",
                 by = part.name,
                 path
             );
@@ -459,12 +481,17 @@ fn of_port(wanted: &ApplicationSpec, part: &ComposeService, port: &Port) -> Opti
                 service
             ),
             sentence!(
-                "If clients need it, remove that address from the Compose file. A proxy on the node does not follow the service."
+                "If clients need this port, remove that address from the Compose file. A proxy that runs on \
+                     the node does not move with the service."
             ),
         ));
     }
     Some(error(
-        sentence!("{by} publishes a port only on {address}, which does not follow the service", by, address),
+        sentence!(
+            "{by} publishes a port only on {address}, and that address does not move with the service",
+            by,
+            address
+        ),
         sentence!(
             "Remove that address from the Compose file, or replace it with {service}. No restart is needed.",
             service
@@ -483,12 +510,15 @@ fn of_host(
     let directory = &wanted.query.directory;
     let mut findings = Vec::new();
     if !facts.is_attached && !wanted.address.is_empty() {
-        let text = sentence!("{address} is in no network of {nodes}", address, nodes = node);
+        let text = sentence!("{address} is not in any network that is connected to {nodes}", address, nodes = node);
         findings.push(warning(text, sentence!("Enter a free address in the network of the nodes.")));
     }
     let Application { skip, jobs, .. } = &found.application;
     if facts.portable_networks.is_none() && !(skip.is_empty() && jobs.is_empty()) {
-        let text = sentence!("The release on {node} would also start services that do not run now", node);
+        let text = sentence!(
+            "The older ricci release on {node} would also start Compose services that are not running now",
+            node
+        );
         findings.push(error(text, sentence!("Start or update ricci on {node}, then try again.", node)));
     }
     if is_source {

@@ -25,7 +25,10 @@ pub fn parse(text: &str, directory: &str) -> Result<Option<String>, Invalid> {
 }
 
 pub fn overlap_text() -> Sentence {
-    sentence!("enter the full path of a folder that is neither in the directory nor above it")
+    sentence!(
+        "enter the full path of a folder that is outside of the project directory and is not one of its parent \
+         folders"
+    )
 }
 
 /// The mount points of the DRBD resources of a service.
@@ -56,7 +59,11 @@ pub fn beside_projects(service: &Service, directory: &str) -> String {
 pub fn exposed_text(application: &Application) -> Sentence {
     let name = &application.project;
     let path = application.without_store().data_folder();
-    sentence!("A deployment can delete the volumes of {name}, because they are in {path}", name, path)
+    sentence!(
+        "Deploying the application can delete the volumes of {name}, because they are stored in {path}",
+        name,
+        path
+    )
 }
 
 pub fn backup_text(application: &Application) -> Option<Sentence> {

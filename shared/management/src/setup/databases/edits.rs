@@ -247,13 +247,19 @@ pub fn remove_copy(
     let node = one_node(conf, node)?;
     let name = name.bare();
     if !conf.copy_nodes(service).any(|one| one.name == node) {
-        return Err(invalid("node", sentence!("{node} has no instance of {name}", node, name)));
+        return Err(invalid("node", sentence!("the database {name} has no instance on {node}", node, name)));
     }
     if primary == Some(&node) {
-        return Err(invalid("node", sentence!("{node} has the primary; relocate {name} first", node, name)));
+        return Err(invalid(
+            "node",
+            sentence!("the primary runs on {node}; relocate {name} to another node first", node, name),
+        ));
     }
     if conf.copy_nodes(service).count() <= 2 {
-        return Err(invalid("node", sentence!("{name} needs two instances; add another one first", name)));
+        return Err(invalid(
+            "node",
+            sentence!("{name} needs at least two instances; add one on another node before you remove this one", name),
+        ));
     }
     Ok(set_nodes(document, conf, service, |nodes| nodes.retain(|one| one.name != node)))
 }

@@ -40,7 +40,7 @@ pub(super) fn of_servers(offer: &Offer, reports: &[Report]) -> Vec<Finding> {
         let package = package.unwrap_or(offer.kind.name());
         let remedy = match package {
             "valkey" if offer.kind.name() != package => {
-                sentence!("This system has Valkey instead. Install it, and choose that type.")
+                sentence!("This system provides Valkey instead. Install Valkey, and choose it as the database type.")
             }
             _ => sentence!("Install the package {package} on {node}.", package, node = nodes),
         };
@@ -91,12 +91,15 @@ pub(super) fn of_new_nodes(conf: &Conf, reports: &[Report]) -> Vec<Finding> {
     {
         findings.push(error(
             sentence!("{directory} on {nodes} is a mount point or on a shared file system", directory, nodes),
-            sentence!("Each instance needs a local folder that can be renamed. Mount the disk one level higher."),
+            sentence!(
+                "Each instance needs a local data folder that the cluster can rename. Mount the disk on the \
+                 parent folder instead."
+            ),
         ));
     }
     let outside = answers(reports).flat_map(|(node, facts)| facts.unattached.iter().map(move |it| (node, *it)));
     for (address, nodes) in grouped(outside) {
-        let text = sentence!("{address} is in no network of {nodes}", address, nodes);
+        let text = sentence!("{address} is not in any network that is connected to {nodes}", address, nodes);
         findings.push(warning(text, sentence!("Enter a free address in the network of the nodes.")));
     }
     findings
@@ -151,7 +154,10 @@ pub(super) fn of_target((node, installed): Host<'_>, bytes: u64, may_replace: bo
         let size = size_text(installed.bytes);
         findings.push(error(
             sentence!("{directory} on {node} contains other data ({size})", directory, node, size),
-            sentence!("To rename and keep that folder, enter {node} as a node to replace.", node),
+            sentence!(
+                "To continue, enter {node} as a node to replace. The existing folder is then renamed, not deleted.",
+                node
+            ),
         ));
     }
     if installed.free_bytes < needed {
@@ -161,7 +167,12 @@ pub(super) fn of_target((node, installed): Host<'_>, bytes: u64, may_replace: bo
         ));
     } else if installed.free_bytes < needed.saturating_add(bytes) {
         findings.push(warning(
-            sentence!("{node} has {free} free: too little to keep the old data during a rebuild", node, free),
+            sentence!(
+                "{node} has only {free} of free space, which is not enough to keep the old data while a replica \
+                 is rebuilt",
+                node,
+                free
+            ),
             sentence!("Free or add space for {directory}.", directory),
         ));
     }

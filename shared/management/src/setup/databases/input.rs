@@ -155,13 +155,16 @@ impl NewDatabase {
         if address.is_empty() && !offer.kind.is_like_redis() && items(&self.clients).next().is_none() {
             return Err(invalid(
                 "clients",
-                sentence!("without an address, enter the network of the load balancer as clients"),
+                sentence!(
+                    "if the database has no floating IP address, enter the load balancer's network as the client \
+                     network"
+                ),
             ));
         }
         let second = Some(bare(&self.read_address)).filter(|text| !text.is_empty());
         let read_address = second.map(|text| network("read_address", text)).transpose()?;
         if read_address.is_some() && read_address.as_deref().and_then(parse_address) == parse_address(&address) {
-            return Err(invalid("read_address", sentence!("enter another address than that of the primary")));
+            return Err(invalid("read_address", sentence!("enter an address that differs from the primary's address")));
         }
         let mut copies = nodes(conf, "nodes", &self.nodes)?;
         if copies.is_empty() {
@@ -173,7 +176,12 @@ impl NewDatabase {
         let source = match nodes(conf, "source", &self.source)?.as_slice() {
             [] => None,
             [node] if copies.contains(node) => Some(node.clone()),
-            _ => return Err(invalid("source", sentence!("choose one of the nodes that get an instance"))),
+            _ => {
+                return Err(invalid(
+                    "source",
+                    sentence!("choose one of the nodes that you selected for an instance or replica"),
+                ));
+            }
         };
         Ok(NewDatabaseSpec {
             clients: clients(offer, &self.clients)?,

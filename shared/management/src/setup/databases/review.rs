@@ -60,13 +60,22 @@ impl Review {
             if installed.has_data() {
                 let directory = &installed.directory;
                 let size = size_text(installed.bytes);
-                self.change(sentence!("Rename and keep {directory} on {target} ({size})", directory, target, size));
+                self.change(sentence!(
+                    "Rename {directory} on {target} ({size}) to keep its current data",
+                    directory,
+                    target,
+                    size
+                ));
                 self.other_data.push(target.clone());
             }
         }
         let fresh = targets.iter().filter(|(_, it)| it.contents == Contents::Fresh);
         for (directory, nodes) in grouped(fresh.map(|(node, it)| (*node, &it.directory))) {
-            self.change(sentence!("Rename and keep the empty server in {directory} on {nodes}", directory, nodes));
+            self.change(sentence!(
+                "Rename {directory} on {nodes}, which contains an empty server, and keep it",
+                directory,
+                nodes
+            ));
         }
         let nodes = targets.iter().map(|(node, _)| node.as_str()).collect::<Vec<_>>().join(", ");
         self.change(sentence!("Copy the data from {node} to {nodes} over an encrypted connection", node, nodes));
@@ -99,7 +108,7 @@ fn source<'a>(wanted: &NewDatabaseSpec, hosts: &[Host<'a>]) -> Result<Option<Hos
             let sizes: Vec<String> = with_data.map(|(node, it)| format!("{node} ({})", size_text(it.bytes))).collect();
             Err(error(
                 sentence!("Several nodes have data: {nodes}", nodes = sizes.join(", ")),
-                sentence!("Choose the source: the node whose data the database starts with."),
+                sentence!("Choose the source node. The database starts with the data of that node."),
             ))
         }
     }
@@ -126,8 +135,10 @@ fn of_options(wanted: &NewDatabaseSpec, conf: &Conf) -> Vec<Finding> {
             ),
         )),
         ReplicationMode::Strict if wanted.nodes.len() == 2 => findings.push(warning(
-            sentence!("With two nodes and always two copies, commits wait while either node is down"),
-            sentence!("Use three nodes, or let the primary continue alone."),
+            sentence!("With only two nodes, the mode “Always two copies” blocks commits whenever either node is down"),
+            sentence!(
+                "Use three nodes, or choose the synchronous mode, in which the primary continues without a replica."
+            ),
         )),
         ReplicationMode::Strict | ReplicationMode::Sync => {}
     }

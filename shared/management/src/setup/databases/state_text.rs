@@ -46,7 +46,7 @@ pub fn protection(database: &DatabaseStatus) -> Sentence {
     match (database.protection, &database.primary, &database.waits_for) {
         (Protection::TwoNodes, ..) => sentence!("every commit is on two nodes"),
         (Protection::Alone, Some(node), _) => sentence!("new commits are only on {node}", node),
-        (Protection::CommitsWait, ..) => sentence!("commits wait for a replica"),
+        (Protection::CommitsWait, ..) => sentence!("commits are blocked until a replica is available"),
         (Protection::Asynchronous, ..) => match possible_loss_bytes(database) {
             Some(bytes) => sentence!("asynchronous; a failover now would lose about {size}", size = bytes_text(bytes)),
             None => sentence!("asynchronous; a failover can lose the last commits"),

@@ -151,12 +151,12 @@ fn database_is_added_changed_and_removed() {
     let remove = |text: &str, node, primary: &str| {
         edits::remove_copy(&load(text).document, &conf(text), (&name, node), Some(&primary.into()))
     };
-    assert!(remove(&text, "n1", "n2").unwrap_err().text.text().contains("needs two instances"));
+    assert!(remove(&text, "n1", "n2").unwrap_err().text.text().contains("needs at least two instances"));
     // Another service in the domain keeps its nodes.
     text = text.replace("<service name='web'", "<service domain='db-copies' name='web'");
     text = edited(&text, &edits::add_copy(&load(&text).document, &conf(&text), &name, &"n3".into()).unwrap());
     assert_eq!((nodes(&text), conf(&text).domain(&"db-copies".into()).unwrap().nodes.len()), ("n1 n2 n3".into(), 2));
-    assert!(remove(&text, "n1", "n1").unwrap_err().text.text().contains("has the primary"));
+    assert!(remove(&text, "n1", "n1").unwrap_err().text.text().contains("the primary runs on"));
     text = edited(&text, &remove(&text, "n1", "n2").unwrap());
     assert_eq!(nodes(&text), "n2 n3");
 

@@ -101,7 +101,7 @@ pub(crate) fn check_mountpoint(text: &str) -> Option<Sentence> {
 }
 
 fn belongs_to_node(path: &str) -> Sentence {
-    sentence!("{path} belongs to the node itself; choose a folder such as /srv/data", path)
+    sentence!("{path} is needed by the node's operating system; choose a folder such as /srv/data", path)
 }
 
 /// The rules that existing folders also meet.
@@ -129,7 +129,7 @@ pub fn parse_size(text: &str) -> Result<u64, Invalid> {
     let why = match parse_size_mb(bare(text)) {
         Some(size_mb @ SIZE_MB_MIN..=SIZE_MB_MAX) => return Ok(size_mb),
         Some(..SIZE_MB_MIN) => sentence!("enter a size of at least 32M, for example 500M or 20G"),
-        Some(_) => sentence!("a folder can have at most 1024T"),
+        Some(_) => sentence!("a folder cannot be larger than 1024T"),
         None => sentence!("enter a number above 0 with the unit M, G or T, for example 500M, 20 GiB or 1.5T"),
     };
     Err(invalid("size", why))
@@ -160,7 +160,12 @@ impl NewFolder {
         let source = match nodes(conf, "source", &self.source)?.as_slice() {
             [] => None,
             [node] if pair.contains(node) => Some(node.clone()),
-            _ => return Err(invalid("source", sentence!("choose one of the nodes that get an instance"))),
+            _ => {
+                return Err(invalid(
+                    "source",
+                    sentence!("choose one of the nodes that you selected for an instance or replica"),
+                ));
+            }
         };
         let spaces = self.spaces(conf, &pair)?;
         let erase = items(&self.erase).map(str::to_owned).collect();
@@ -191,7 +196,10 @@ impl NewFolder {
             };
             for node in named {
                 if !pair.contains(&node) {
-                    return Err(invalid("space", sentence!("choose one of the nodes that get an instance")));
+                    return Err(invalid(
+                        "space",
+                        sentence!("choose one of the nodes that you selected for an instance or replica"),
+                    ));
                 }
                 if spaces.insert(node.clone(), space.to_owned()).is_some() {
                     return Err(invalid("space", sentence!("{name} is listed twice", name = node)));

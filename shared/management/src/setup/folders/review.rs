@@ -149,8 +149,8 @@ pub fn review_folder(
         let first = one.address;
         let second = other.address;
         sentence!(
-            "Replicate between {first} and {second} on TCP port {port}. If only that connection fails, the \
-            replica is fenced",
+            "Replicate between {first} and {second} on TCP port {port}. If only this connection fails, the \
+                 node with the replica is fenced",
             first,
             second,
             port
@@ -188,8 +188,18 @@ pub fn review_existing(
         findings.extend(of_place(mountpoint, (node, facts), if fills { first } else { node }));
         if !fills && facts.bytes > 0 {
             findings.push(error(
-                sentence!("Both the folder {name} and {mountpoint} on {node} have files", name, mountpoint, node),
-                sentence!("To use those of the folder, rename {mountpoint}. To compare them, copy them out with: ccs --rmfolder {name}", mountpoint, name),
+                sentence!(
+                    "Both the replicated folder {name} and the directory {mountpoint} on {node} contain files",
+                    name,
+                    mountpoint,
+                    node
+                ),
+                sentence!(
+                    "To use the files in the replicated folder, rename {mountpoint}. To compare both sets of \
+                     files, copy them out of the folder with: ccs --rmfolder {name}",
+                    mountpoint,
+                    name
+                ),
             ));
         }
     }
@@ -197,8 +207,8 @@ pub fn review_existing(
     findings.extend(unusable(name, best, condition, survey).filter(|_| !fills));
     let size = size_text(backing.size_bytes);
     let change = match fills {
-        true => sentence!("Complete the unfinished folder {name} of {size}", name, size),
-        false => sentence!("Use the existing folder {name} of {size} with its files", name, size),
+        true => sentence!("Finish creating the folder {name} ({size})", name, size),
+        false => sentence!("Use the existing folder {name} ({size}) and the files in it", name, size),
     };
     let nodes = [first].into_iter().chain(wanted.nodes.iter().filter(|node| *node != first)).cloned().collect();
     let kept = (!fills).then(|| contents.id.clone());
@@ -224,19 +234,19 @@ fn of_source(wanted: &FolderSpec, owner: Option<&NodeName>, source: &NodeName) -
     let mountpoint = &wanted.mountpoint;
     Some(warning(
         sentence!(
-            "The service has no files in {mountpoint} on {node}, and gets those of {source}",
+            "{mountpoint} is empty on {node}, so the service will use the files from {source}",
             mountpoint,
             node,
             source
         ),
-        sentence!("If they are outdated, choose {node} as the source.", node),
+        sentence!("If those files are outdated, choose {node} as the source.", node),
     ))
 }
 
 fn on_file(node: &NodeName) -> Finding {
     warning(
         sentence!("The replica on {node} is a file on its system disk", node),
-        sentence!("That works, but a volume group or a disk is faster, and the DRBD developers recommend one."),
+        sentence!("A file works, but a volume group or a disk is faster and is recommended by the DRBD developers."),
     )
 }
 
@@ -244,7 +254,7 @@ fn of_place(mountpoint: &str, (node, facts): (&NodeName, &FolderFacts), source: 
     let mut findings = Vec::new();
     findings.extend(facts.real_path.as_ref().map(|path| {
         error(
-            sentence!("{mountpoint} on {node} leads through a symbolic link", mountpoint, node),
+            sentence!("The path {mountpoint} on {node} contains a symbolic link", mountpoint, node),
             sentence!("Enter {path} instead.", path),
         )
     }));
@@ -256,9 +266,10 @@ fn of_place(mountpoint: &str, (node, facts): (&NodeName, &FolderFacts), source: 
     }));
     if node != source && facts.bytes > 0 {
         findings.push(warning(
-            sentence!("{mountpoint} on {node} has files of its own, which will be set aside", mountpoint, node),
+            sentence!("{mountpoint} on {node} already contains files, which will be moved aside", mountpoint, node),
             sentence!(
-                "They are not deleted. To use them instead of those on {source}, choose {node} as the source.",
+                "The files are not deleted. To use them instead of the files on {source}, choose {node} as \
+                     the source.",
                 source,
                 node
             ),
@@ -268,8 +279,11 @@ fn of_place(mountpoint: &str, (node, facts): (&NodeName, &FolderFacts), source: 
 }
 
 fn not_a_folder(name: &str) -> Review {
-    let text = sentence!("No node that responds has a replicated folder {name}", name);
-    sorted(vec![error(text, sentence!("Other DRBD resources are changed with drbdadm."))], Vec::new())
+    let text = sentence!("None of the reachable nodes has a replicated folder named {name}", name);
+    sorted(
+        vec![error(text, sentence!("To change a DRBD resource that is not a replicated folder, use drbdadm."))],
+        Vec::new(),
+    )
 }
 
 /// `size_mb`: afterwards.
@@ -280,14 +294,15 @@ pub fn review_growth(name: &str, size_mb: u64, survey: &Survey) -> (Review, Node
         return (not_a_folder(name), Vec::new());
     }
     if copies.len() != 2 || copies.iter().any(|(.., condition)| *condition != Some(Condition::InSync)) {
-        let text = sentence!("The folder {name} is not on two nodes at the moment", name);
-        findings.push(error(text, sentence!("Try again when both nodes have every write.")));
+        let text = sentence!("The folder {name} is not currently in sync on two nodes", name);
+        findings.push(error(text, sentence!("Try again when the replicas on both nodes are up to date.")));
     }
     for (node, BackingSpace { path, size_bytes, room_bytes, .. }, _) in &copies {
         let room_bytes = room_bytes.saturating_sub(if path.starts_with(super::FILES) { RESERVE_BYTES } else { 0 });
         // LVM rounds up to its extents.
         if (size_mb + 4) << 20 <= *size_bytes {
-            let text = sentence!("The folder {name} already has {size}", name, size = size_text(*size_bytes));
+            let text =
+                sentence!("The size of the folder {name} is already {size}", name, size = size_text(*size_bytes));
             findings.push(error(text, sentence!("Enter the new total size. A folder cannot shrink.")));
         } else if size_mb << 20 > size_bytes.saturating_add(room_bytes) {
             let free = size_text(size_bytes.saturating_add(room_bytes));
@@ -326,15 +341,21 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
         findings.push(finding);
     }
     if let Some(service) = service.filter(|_| !may_run(node)) {
-        let text =
-            sentence!("{node} would keep the files, but is not in the failover domain of {service}", node, service);
-        findings.push(error(text, sentence!("Bring the other replica back, or add {node} to the domain.", node)));
+        let text = sentence!(
+            "The files would stay on {node}, but that node is not in the failover domain of {service}",
+            node,
+            service
+        );
+        findings.push(error(
+            text,
+            sentence!("Bring the node with the other replica back online, or add {node} to the failover domain.", node),
+        ));
     }
     if let Some(used_by) = service.filter(|_| discards) {
         let text = sentence!("{what} is already used by {used_by}", what = name, used_by);
         findings.push(error(
             text,
-            sentence!("Only a folder without a service can be deleted without copying its files first."),
+            sentence!("You can delete a folder without copying its files first only if no service uses it."),
         ));
     }
     if let Some(path) = user.and_then(|(_, path)| path).filter(|path| super::clean_path(path) != *mountpoint) {
@@ -360,10 +381,10 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
         }
     }
     if copies.len() < 2 {
-        let text = sentence!("Only {node} reports the folder {name}", node, name);
+        let text = sentence!("The folder {name} was found only on {node}", node, name);
         findings.push(warning(
             text,
-            sentence!("If the other node returns, remove the folder once more to free its space."),
+            sentence!("When the other node is back online, remove the folder again to free the space on that node."),
         ));
     }
     match service {

@@ -105,7 +105,7 @@ pub(super) struct Chooser<'a> {
 impl Chooser<'_> {
     pub(super) fn choose(&self) -> Result<Space, Box<Finding>> {
         let node = self.node;
-        let other = || sentence!("Choose other space or a smaller size.");
+        let other = || sentence!("Choose another volume group or disk, or a smaller size.");
         let Some(named) = self.wanted.spaces.get(node) else {
             let mut groups: Vec<&VolumeGroup> = self.storage.groups.iter().collect();
             groups.sort_by_key(|group| std::cmp::Reverse(group.free_bytes));
@@ -152,7 +152,7 @@ impl Chooser<'_> {
     }
 
     fn not_local(&self, name: &str) -> Sentence {
-        sentence!("{name} is not used exclusively by {node}", name, node = self.node)
+        sentence!("{name} is shared with another node, not local to {node}", name, node = self.node)
     }
 
     fn in_group(&self, group: &VolumeGroup) -> Result<Space, Sentence> {

@@ -81,7 +81,8 @@ pub fn attach_or_remove(name: &str, mountpoint: &str) -> Sentence {
 /// Why a folder is not filled again.
 pub fn has_served(name: &str) -> Sentence {
     sentence!(
-        "the folder {name} may have newer files than its mount point, so it is not overwritten; add it to a service, or remove it",
+        "the folder {name} is not overwritten, because its files may be newer than those at its mount point; \
+             add the folder to a service, or remove it",
         name
     )
 }
@@ -89,7 +90,8 @@ pub fn has_served(name: &str) -> Sentence {
 /// Why a folder is not freed.
 pub fn not_copied(name: &str) -> Sentence {
     sentence!(
-        "the folder {name} has no verified copy of its present files, so it is not deleted; start its removal again",
+        "the folder {name} is not deleted, because the cluster has no verified copy of its current files; \
+             start the removal again",
         name
     )
 }

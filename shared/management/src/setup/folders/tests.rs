@@ -94,7 +94,7 @@ fn space_is_never_a_disk_with_data_or_one_that_another_node_sees() {
 #[test]
 fn refusals_name_the_cause() {
     let cases: [(Entries, Change, &str); 8] = [
-        (&[("mountpoint", "/var")], |_, _, _| {}, "/var belongs to the node itself"),
+        (&[("mountpoint", "/var")], |_, _, _| {}, "/var is needed by the node's operating system"),
         (&[("mountpoint", "/srv/a\"; b")], |_, _, _| {}, "rename the folder"),
         (&[("size", "1M")], |_, _, _| {}, "at least 32M"),
         (&[("size", "5G")], |_, _, _| {}, "n1 has no volume group, empty disk or system disk with 5"),
@@ -112,7 +112,7 @@ fn refusals_name_the_cause() {
 #[test]
 fn service_runs_on_both_copies_and_after_the_removal_only_where_the_files_are() {
     let (said, layout) = review(&[], |node, _, it| it.bytes = if node == "n2" { 9000 } else { 4000 });
-    assert!(said.contains("/srv/shop on n1 has files of its own, which will be set aside"), "{said}");
+    assert!(said.contains("/srv/shop on n1 already contains files, which will be moved aside"), "{said}");
     let (service, layout) = (model::ids::ServiceName::parse("shop"), layout.unwrap());
     let nodes = |text: &str| {
         let conf = load_view(text).unwrap();
@@ -138,5 +138,5 @@ fn service_runs_on_both_copies_and_after_the_removal_only_where_the_files_are() 
 fn owner_without_files_is_the_source_or_gets_a_warning() {
     assert_eq!(review_with_owner(Some("n2"), &[], |_, _, _| {}).1.unwrap().source.as_str(), "n2");
     let (said, _) = review_with_owner(Some("n2"), &[], |node, _, it| it.bytes = u64::from(node == "n1"));
-    assert!(said.contains("no files in /srv/shop on n2, and gets those of n1"), "{said}");
+    assert!(said.contains("/srv/shop is empty on n2, so the service will use the files from n1"), "{said}");
 }

@@ -341,7 +341,8 @@ impl CorosyncCluster {
     pub fn lasting_obstacle(&self, node: &str) -> Option<model::sentence::Sentence> {
         self.proxmox.then(|| {
             model::sentence!(
-                "{node} is a host of Proxmox VE, which needs corosync and the watchdog for itself. Use its guests as nodes",
+                "{node} is a Proxmox VE host, and Proxmox VE needs corosync and the watchdog for itself. Use \
+                     virtual machines on this host as nodes instead",
                 node
             )
         })

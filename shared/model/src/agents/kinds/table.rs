@@ -25,7 +25,7 @@ const fn ignored(name: &'static str, reason: &'static str) -> Attribute {
 
 const NAME: Attribute = known("name");
 const SERVICE_NAME: Attribute = known("service_name").inherits_from("service", "name");
-const NFSLOCK_WHY: &str = "the nfsserver resource moves NFS client locks";
+const NFSLOCK_WHY: &str = "NFS client locks are now moved by the nfsserver resource";
 const NFSLOCK: Attribute = ignored("nfslock", NFSLOCK_WHY).yes_or_no().inherits_from("service", "nfslock");
 /// Handled by the engine, not the agent.
 const SELF_FENCE: Attribute = known("self_fence").yes_or_no().effect("The node reboots if the resource does not stop.");
@@ -44,8 +44,10 @@ const DEVICE: Attribute = same("device")
     .example("/dev/vg0/data");
 const FSTYPE: Attribute = same("fstype").effect("Default: detected automatically.").example("ext4");
 const MOUNT_OPTIONS: Attribute = same("options").example("noatime");
-const FSID: Attribute = known("fsid").effect("Default: derived from the path.");
-const USER: Attribute = same("user").required().effect("The owner of the installation.").example("oracle");
+const FSID: Attribute =
+    known("fsid").effect("The ID that identifies the file system to NFS clients. Default: derived from the path.");
+const USER: Attribute =
+    same("user").required().effect("The user account that owns the Oracle installation.").example("oracle");
 const HOME: Attribute = same("home").required().path();
 /// The agent kills processes by default; RHEL 6 did not.
 const DO_NOT_KILL: &[(&str, &str)] = &[("force_unmount", "false")];
@@ -92,9 +94,11 @@ pub const KINDS: &[ResourceKind] = &[
             // Handled by the runner, because no current agent monitors the link.
             known("monitor_link").yes_or_no().effect("The resource fails if the network link is down."),
             NFSLOCK,
-            ignored("sleeptime", "stop no longer waits after the address is removed").holds(COUNT),
+            ignored("sleeptime", "the cluster no longer pauses after it removes the address").holds(COUNT),
             ignored("disable_rdisc", "router discovery is now configured in the operating system").yes_or_no(),
-            to("prefer_interface", "nic").effect("Default: the interface in the same subnet.").example("eth0"),
+            to("prefer_interface", "nic")
+                .effect("The network interface for the address. Default: the interface that is in the same subnet.")
+                .example("eth0"),
         ],
         compose: &[Compose::AddressAndPrefix],
         max_instances: 1,
@@ -169,11 +173,14 @@ pub const KINDS: &[ResourceKind] = &[
             NAME.required(),
             composed("agent")
                 .required()
-                .effect("Runs on every node of the failover domain, and is promoted on the owner of the service.")
+                .effect(
+                    "The resource agent. It runs on every node of the failover domain, and is promoted to primary \
+                     on the node that runs the service.",
+                )
                 .example("ocf:heartbeat:pgsql"),
-            composed("primaries")
-                .holds(Values::Words(&["1", "all"]))
-                .effect("Default: 1. With all, the service must run on every node."),
+            composed("primaries").holds(Values::Words(&["1", "all"])).effect(
+                "The number of primaries (default: 1). With all, the service must be set to run on every node.",
+            ),
         ],
         free_attributes: true,
         max_instances: 1,
@@ -211,7 +218,9 @@ pub const KINDS: &[ResourceKind] = &[
             NAME.required(),
             same("httpd").path().example("/usr/sbin/apache2"),
             composed("server_root").path().example("/etc/apache2"),
-            composed("config_file").effect("Full path, or relative to server_root.").example("apache2.conf"),
+            composed("config_file")
+                .effect("The configuration file, as a full path or relative to server_root.")
+                .example("apache2.conf"),
             to("httpd_options", "options"),
             SHUTDOWN_WAIT,
             SERVICE_NAME,
@@ -283,7 +292,7 @@ pub const KINDS: &[ResourceKind] = &[
         attributes: &[
             NAME.required(),
             to("vg_name", "vgname").required().example("vg0"),
-            to("lv_name", "lvname").effect("Default: the whole volume group."),
+            to("lv_name", "lvname").effect("The logical volume to activate. Default: the whole volume group."),
             same("vg_access_mode")
                 .holds(Values::Words(&["tagging", "system_id", "lvmlockd", "clvmd"]))
                 .effect("How LVM prevents two nodes from using the volume group. Default: tagging."),
@@ -333,7 +342,8 @@ pub const KINDS: &[ResourceKind] = &[
             NAME.required(),
             to("config_file", "config").path(),
             to("postmaster_user", "pgdba"),
-            composed("postmaster_options").effect("-D sets the data directory. The server gets the other options."),
+            composed("postmaster_options")
+                .effect("Command-line options for the PostgreSQL server. Use -D to set the data directory."),
             same("pgctl").path(),
             same("psql").path(),
             same("pgport").holds(PORT),
@@ -398,7 +408,7 @@ pub const KINDS: &[ResourceKind] = &[
         name: "smb",
         title: "Samba (generated configuration)",
         runs: Runs::Systemd { unit: "smb.service" },
-        attributes: &[NAME.required(), ignored("workgroup", "set it in smb.conf"), SERVICE_NAME],
+        attributes: &[NAME.required(), ignored("workgroup", "set the workgroup in smb.conf"), SERVICE_NAME],
         note: Some("smb.conf is no longer generated automatically; create it yourself"),
         ..BASE
     },
@@ -450,8 +460,13 @@ pub const KINDS: &[ResourceKind] = &[
         runs: Runs::Ocf { provider: "ricci", agent: "nfsserver" },
         attributes: &[
             NAME.required(),
-            composed("path").inherits("mountpoint").path().effect("File system for the state of the NFS server."),
-            composed("nfspath").effect("State directory, relative to path.").example(".clumanager/nfs"),
+            composed("path")
+                .inherits("mountpoint")
+                .path()
+                .effect("The file system on which the NFS server stores its state."),
+            composed("nfspath")
+                .effect("The directory for the NFS server's state, relative to the attribute path.")
+                .example(".clumanager/nfs"),
             ignored("statdport", "set the statd port in /etc/nfs.conf"),
             ignored("krbhost", "set the Kerberos hostname in /etc/nfs.conf"),
         ],
@@ -482,7 +497,9 @@ pub const KINDS: &[ResourceKind] = &[
                 .example("10.0.0.0/24"),
             to("path", "directory").required().inherits("path").path(),
             known("svcname").inherits_from("service", "name"),
-            composed("fsid").inherits("fsid").effect("Default: derived from the path."),
+            composed("fsid")
+                .inherits("fsid")
+                .effect("The ID that identifies the file system to NFS clients. Default: derived from the path."),
             same("options").effect("Export options.").example("rw,sync"),
             ignored("allow_recover", "use __independent_subtree to control recovery"),
             SERVICE_NAME,
@@ -634,7 +651,10 @@ pub const KINDS: &[ResourceKind] = &[
         attributes: &[same("port")
             .required()
             .holds(PORT)
-            .effect("Answers HTTP 200 only on the node that runs the service.")
+            .effect(
+                "A TCP port for load balancer health checks. It returns HTTP 200 only on the node that runs the \
+                 service.",
+            )
             .example("8008")],
         max_instances: 1,
         ..BASE
@@ -660,34 +680,48 @@ pub const KINDS: &[ResourceKind] = &[
                 .path()
                 .effect("The folder with the Compose file.")
                 .example("/srv/shop"),
-            same("project").effect("Default: the name of the folder."),
+            same("project").effect("The name of the Compose project. Default: the name of its folder."),
             same("store").effect(
-                "The folder with the volumes; ccs --movevolumes sets it. If it is not set, they stay in the directory.",
+                "The folder that holds the project's volumes, set by ccs --movevolumes. If it is not set, the \
+                     volumes stay in the project directory.",
             ),
-            same("files").effect("Separated by commas. Default: the files that Compose finds in the folder."),
-            same("env_files").effect("Separated by commas. Default: .env."),
+            same("files").effect(
+                "The Compose files, separated by commas. Default: the files that Compose finds in the project folder.",
+            ),
+            same("env_files").effect("Files with environment variables, separated by commas. Default: .env."),
             same("profiles").effect("Separated by commas."),
             same("skip").effect("Services of the Compose file that are never started, separated by commas."),
-            same("jobs").effect("Services that run only after an update, separated by commas."),
+            same("jobs")
+                .effect("Compose services that run only after an update of the application, separated by commas."),
             same("needed")
                 .reloads()
-                .effect("Services that clients need, or none. Default: those with a published port, and what they use.")
+                .effect(
+                    "The Compose services that clients depend on, or none. Default: the services that publish a \
+                     port, and their dependencies.",
+                )
                 .example("web,db"),
             same("start_wait")
                 .holds(Values::Duration)
                 .reloads()
                 .effect("How long a new container may take to become healthy. Default: 1h."),
-            known("local")
-                .reloads()
-                .effect("Paths, volumes and addresses that a deployment has added, and that may stay on each node."),
+            known("local").reloads().effect(
+                "Paths, volumes and addresses that a deployment has added and that are allowed to stay local \
+                     to each node.",
+            ),
             same("images")
                 .reloads()
-                .effect("The images that every node must have. An update of the application sets them.")
+                .effect(
+                    "The container images that must be present on every node. This list is set when you update \
+                     the application.",
+                )
                 .example("web=3f2a1b9c0d1e"),
-            known("former_images").reloads().effect("The images before the last update."),
-            same("updates").holds(COUNT).effect("Counts the updates. A change restarts the containers."),
+            known("former_images").reloads().effect("The container images that were in use before the last update."),
+            same("updates").holds(COUNT).effect(
+                "The number of times that the application has been updated. Changing it restarts the containers.",
+            ),
             same("max_repairs").holds(COUNT).reloads().effect(
-                "How often a container is started again within ten minutes before the service fails. Default: 5.",
+                "How many times a container may be restarted within ten minutes before the service is \
+                     considered failed. Default: 5.",
             ),
         ],
         compose: &[Compose::CheckedApplication],
@@ -721,12 +755,16 @@ pub const KINDS: &[ResourceKind] = &[
             known("use_virsh").yes_or_no(),
             composed("xmlfile")
                 .path()
-                .effect("The same on every node. Default: the definition in libvirt.")
+                .effect(
+                    "The virtual machine's XML file, which must be the same on every node. Default: the \
+                     definition stored in libvirt.",
+                )
                 .example("/etc/libvirt/qemu/guest.xml"),
             composed("migrate").reloads().holds(Values::Words(&["live", "pause"])),
             same("migrate_options").reloads(),
             ignored("tunnelled", "use migrate_options=\"--tunnelled\"").yes_or_no(),
-            composed("path").effect("Directories with definitions, separated by colons."),
+            composed("path")
+                .effect("Directories to search for the virtual machine's XML definition, separated by colons."),
             same("snapshot")
                 .path()
                 .effect("The virtual machine is saved here when it stops, and restored at the next start."),

@@ -72,7 +72,7 @@ fn older_name(schema: &AgentSchema, parameter: &Parameter, newer: &str, both: bo
         (AgentClass::Fence, true) => {
             (true, sentence!("{older} is the old name of {newer}: set only one of them", older, newer))
         }
-        _ => (false, sentence!("{older} is an older name; give {newer} instead", older, newer)),
+        _ => (false, sentence!("{older} is an old name for this parameter; use {newer} instead", older, newer)),
     }
 }
 

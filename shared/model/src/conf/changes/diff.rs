@@ -254,7 +254,7 @@ fn diff_cluster(changes: &mut Changes, old: &Conf, new: &Conf) {
     let limit = |rm: &Rm| rm.quorum_loss_reboot_ms.map_or_else(|| "never".to_owned(), |ms| format!("{} s", ms / 1000));
     changes.compare("rm", "reboot after a loss of quorum", &limit(&old.rm), &limit(&new.rm));
     let wait_s = |rm: &Rm| rm.start_alone_ms.unwrap_or(START_ALONE_DEFAULT_MS) / 1000;
-    changes.compare("rm", "wait of a node that boots alone (s)", &wait_s(&old.rm), &wait_s(&new.rm));
+    changes.compare("rm", "start delay for a node that boots alone (s)", &wait_s(&old.rm), &wait_s(&new.rm));
 }
 
 fn diff_node(changes: &mut Changes, subject: &Value, old: &Node, new: &Node) {

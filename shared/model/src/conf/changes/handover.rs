@@ -10,7 +10,8 @@ use crate::ids::ServiceName;
 use crate::sentence;
 use crate::sentence::Text;
 
-const HINT: &str = "disable the other service first, or remove the resource there and apply, then make this change";
+const HINT: &str =
+    "first disable the other service, or remove the resource from it and apply that; then make this change";
 
 /// Findings that block the change from `present` to `next` while some services are running.
 pub fn refused(present: &str, next: &str, runs: impl Fn(&ServiceName) -> bool) -> Vec<Finding> {

@@ -105,7 +105,11 @@ fn check_node_names(ctx: &mut Context<'_>) {
     }
     let with = nodes_with_altname(ctx);
     if with.0 > 0 && with.1 > 0 {
-        let text = sentence!("nodes with an altname: {with}, without: {without}", with = with.0, without = with.1);
+        let text = sentence!(
+            "only some nodes have an altname ({with} with one, {without} without)",
+            with = with.0,
+            without = with.1
+        );
         let place = ctx.document.select("/cluster/clusternodes").first().map(|id| ctx.document.place(*id));
         if let Some(place) = place {
             ctx.error(
@@ -140,7 +144,10 @@ fn check_altnames(ctx: &mut Context<'_>) {
             continue;
         };
         let text = if owner == node {
-            sentence!("altname {name} is the first address of the node: there is no second link", name)
+            sentence!(
+                "altname {name} is the same as the node's first address, so it does not provide a second link",
+                name
+            )
         } else {
             sentence!(
                 "altname {name} is already used by node {node}",
@@ -240,7 +247,7 @@ fn check_votes(ctx: &mut Context<'_>) {
     if conf.cman.two_node {
         for node in nodes(ctx) {
             if ctx.text(node, "votes").is_some_and(|votes| votes != "1") {
-                let text = sentence!("with two_node each node has one vote");
+                let text = sentence!("with two_node, each node must have exactly one vote");
                 let place = ctx.document.attribute_place(node, "votes");
                 ctx.error("two-node-node-votes", place, text, "set votes to 1 or remove the attribute");
             }
@@ -268,8 +275,8 @@ fn check_votes(ctx: &mut Context<'_>) {
         let place = ctx.document.attribute_place(cman, "expected_votes");
         if conf.allows_two_quorums(expected) {
             let text = sentence!(
-                "with expected_votes=\"{expected}\", {quorum} of {sum} votes are enough: after a network failure, both \
-                    halves of the cluster run all services",
+                "with expected_votes=\"{expected}\", {quorum} of {sum} votes are enough for quorum, so after \
+                     a network failure both halves of the cluster could run all services",
                 expected,
                 quorum,
                 sum
@@ -327,7 +334,12 @@ fn check_single_elements(ctx: &mut Context<'_>) {
             let parent = ctx.document.parent(element);
             if !parents.insert(parent) {
                 let text = sentence!("<{element}> appears more than once", element = ctx.document.name(element));
-                ctx.error("element-duplicate", ctx.document.place(element), text, "move everything into the first one");
+                ctx.error(
+                    "element-duplicate",
+                    ctx.document.place(element),
+                    text,
+                    "merge the duplicate elements into the first one",
+                );
             }
         }
     }

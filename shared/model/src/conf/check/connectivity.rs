@@ -67,7 +67,7 @@ fn check_address(ctx: &mut Context<'_>, target: ElementId, address: &str) {
     let place = ctx.document.attribute_place(target, "address");
     let Ok(parsed) = address.parse::<IpAddr>() else {
         let text = sentence!("{address} is not an IP address", address);
-        let hint = "use addresses, not names: name servers can fail together with the network";
+        let hint = "use IP addresses, not host names, because DNS may be unavailable when the network fails";
         return ctx.error("target-address", place, text, hint);
     };
     let own = ctx.reading.conf.as_ref().and_then(|conf| {
@@ -77,7 +77,10 @@ fn check_address(ctx: &mut Context<'_>, target: ElementId, address: &str) {
         conf.nodes.iter().find(is_node).map(|node| node.name.clone())
     });
     if parsed.is_loopback() || parsed.is_unspecified() {
-        let text = sentence!("every node reaches {address} by itself", address);
+        let text = sentence!(
+            "{address} refers to the node itself, so it is always reachable and does not test the network",
+            address
+        );
         ctx.error("target-address", place, text, "enter the address of a router or server outside the cluster");
     } else if let Some(node) = own {
         let text = sentence!("{address} is the address of {node}, a node of this cluster", address, node);
@@ -103,8 +106,8 @@ fn check_settings(ctx: &mut Context<'_>) {
     let lost_after = conf.connectivity.lost_after_ms;
     if lost_after < interval.saturating_mul(2) {
         let text = sentence!(
-            "a target is considered lost after {lost_after} s, but is checked every {interval} s: one lost packet \
-             moves services",
+            "a target is checked every {interval} s and considered lost after {lost_after} s, so a single \
+                 lost packet can cause services to move",
             lost_after = lost_after / 1000,
             interval = interval / 1000
         );
@@ -149,7 +152,10 @@ mod tests {
         assert_eq!(of("10.0.0.254"), Vec::<String>::new());
         assert_eq!(of("10.0.0.254, fd00::1"), Vec::<String>::new());
         assert_eq!(of("gateway"), ["gateway is not an IP address"]);
-        assert_eq!(of("127.0.0.1"), ["every node reaches 127.0.0.1 by itself"]);
+        assert_eq!(
+            of("127.0.0.1"),
+            ["127.0.0.1 refers to the node itself, so it is always reachable and does not test the network"]
+        );
         assert_eq!(of("10.0.0.1"), ["10.0.0.1 is the address of 10.0.0.1, a node of this cluster"]);
         assert_eq!(of(""), ["connectivity target gw has no address"]);
     }

@@ -130,7 +130,8 @@ fn check_methods_switch_off(ctx: &mut Context<'_>) {
                 device,
                 action
             );
-            let hint = "remove action, or use reboot or off; otherwise services run on two nodes";
+            let hint = "remove the action attribute, or set it to reboot or off; otherwise services can run on two nodes \
+                 at once";
             ctx.error("fence-without-effect", ctx.document.place(first.element), text, hint);
         }
     }
@@ -146,7 +147,10 @@ fn check_power_supplies(ctx: &mut Context<'_>) {
         let is_reboot =
             |one: &&&DeviceUse<'_>| one.action().is_none_or(|action| matches!(action.as_str(), "reboot" | "cycle"));
         if let Some(reboot) = outlets.iter().find(is_reboot).filter(|_| outlets.len() > 1) {
-            let text = sentence!("{node} never loses power: its outlets are rebooted one after the other", node);
+            let text = sentence!(
+                "fencing does not cut the power of {node}, because its outlets are rebooted one at a time",
+                node
+            );
             let hint = "list every outlet with action=\"off\", then every outlet with action=\"on\"";
             ctx.error("fence-without-effect", ctx.document.place(reboot.element), text, hint);
         }
@@ -164,7 +168,11 @@ fn check_resets(ctx: &mut Context<'_>) {
                 one.argument("method").map_or(agent == "fence_rcd_serial", |it| it.eq_ignore_ascii_case("cycle"));
             let is_safe = switches_guests(agent) || matches!(agent, "fence_sbd" | "fence_heuristics_ping");
             if is_cycle && !is_safe && one.action().is_none_or(|action| action == "reboot") {
-                let text = sentence!("{agent} does not verify that method cycle has reset {node}", agent, node);
+                let text = sentence!(
+                    "with method=\"cycle\", {agent} does not verify that {node} was actually reset",
+                    agent,
+                    node
+                );
                 let hint = "use method=\"onoff\"; otherwise services can run on two nodes";
                 ctx.warning("fence-reset-unverified", ctx.document.place(one.element), text, hint);
             }
@@ -258,16 +266,22 @@ fn check_nodes_have_own_targets(ctx: &mut Context<'_>) {
             let (text, hint) = match one.plug().filter(|_| one.target() != Some(FenceTarget::Board)) {
                 Some(plug) => (
                     sentence!(
-                        "fencing {node} switches off {first}: both use port {plug} of fence device {device}",
+                        "fencing {node} would also switch off {first}, because both use port {plug} of fence \
+                             device {device}",
                         node,
                         first,
                         plug,
                         device
                     ),
-                    "enter the port of each node",
+                    "enter the correct port for each node",
                 ),
                 None => (
-                    sentence!("fencing {node} switches off {first}: both use the BMC {board}", node, first, board),
+                    sentence!(
+                        "fencing {node} would also switch off {first}, because both use the BMC {board}",
+                        node,
+                        first,
+                        board
+                    ),
                     "give each node a fence device with the address of its own BMC",
                 ),
             };
@@ -291,7 +305,12 @@ fn check_registrations(ctx: &mut Context<'_>) {
         if let Some(one) = missing {
             let agent = one.agent;
             let device = one.device;
-            let text = sentence!("{agent} cannot fence {node}: the node does not register with its disks", agent, node);
+            let text = sentence!(
+                "{agent} cannot fence {node}, because the node does not register its reservation key with the \
+                 shared disks",
+                agent,
+                node
+            );
             let hint =
                 sentence!("add <unfence><device name=\"{device}\" action=\"on\"/></unfence> to the node", device);
             ctx.warning("unfence-missing", ctx.document.place(one.element), text, hint);
@@ -330,25 +349,35 @@ fn check_sbd(ctx: &mut Context<'_>) {
             let place = ctx.document.place(one.element);
             first.get_or_insert(one.element);
             let (Some(disks), Some(plug)) = (one.argument("devices"), one.argument("plug")) else {
-                let text = sentence!("fence_sbd cannot fence {node} without devices and plug", node);
+                let text =
+                    sentence!("fence_sbd cannot fence {node} unless the attributes devices and plug are set", node);
                 ctx.warning("sbd-incomplete", place, text, "set up SBD on the Storage page, or with ccs --addsbd");
                 continue;
             };
             // The agent reports a node as off as soon as its slot has a message, and then does not wait.
             if one.action().as_deref() == Some("off") {
-                let text = sentence!("with action off, a second attempt to fence {node} does not wait for sbd", node);
+                let text = sentence!(
+                    "with action=\"off\", a second attempt to fence {node} does not wait until sbd has stopped \
+                     the node",
+                    node
+                );
                 ctx.warning("sbd-off", place.clone(), text, "remove the action, so that sbd resets the node");
             }
             let other = *slots.entry((disks.to_owned(), plug.to_ascii_lowercase())).or_insert(node);
             if other != node {
-                let text = sentence!("fencing {node} resets {other}: both use the SBD slot {plug}", node, other, plug);
-                ctx.error("fence-target-shared", place, text, "enter the port of each node");
+                let text = sentence!(
+                    "fencing {node} would also reset {other}, because both use the SBD slot {plug}",
+                    node,
+                    other,
+                    plug
+                );
+                ctx.error("fence-target-shared", place, text, "enter the correct port for each node");
             }
         }
     }
     let Some(first) = first else { return };
     let document = ctx.document;
-    let hint = "remove one of them; sbd also resets a node that hangs";
+    let hint = "remove either SBD or rgmanager's watchdog; sbd alone also resets a node that hangs";
     let text = || sentence!("sbd and rgmanager cannot use the same watchdog");
     let used: Vec<DeviceUse<'_>> =
         methods(ctx).into_iter().flat_map(|(_, method)| uses(ctx, &devices, method)).collect();
@@ -399,7 +428,7 @@ mod tests {
         let boards = "<fencedevice name='one' agent='fence_ilo4' ipaddr='10.0.0.1' login='x'/>\
             <fencedevice name='two' agent='fence_ipmilan' ip='10.0.0.1' login='y' lanplus='1'/>\
             <fencedevice name='three' agent='fence_ipmilan' ip='10.0.0.3'/>";
-        let told = ["Error: fencing b switches off a: both use the BMC 10.0.0.1"];
+        let told = ["Error: fencing b would also switch off a, because both use the BMC 10.0.0.1"];
         assert_eq!(said(boards, &method("<device name='one'/>"), &method("<device name='two'/>")), told);
         // A management board controls one machine, regardless of the port.
         let ports = [1, 2].map(|port| method(&format!("<device name='one' port='{port}'/>")));
@@ -407,7 +436,7 @@ mod tests {
         assert!(said(boards, &method("<device name='one'/>"), &method("<device name='three'/>")).is_empty());
 
         let outlet = |port: &str| method(&format!("<device name='apc' port='{port}'/>"));
-        let told = ["Error: fencing b switches off a: both use port 1 of fence device apc"];
+        let told = ["Error: fencing b would also switch off a, because both use port 1 of fence device apc"];
         assert_eq!(said(APC, &outlet("1"), &outlet("1")), told);
         assert!(said(APC, &outlet("1"), &outlet("2")).is_empty());
         assert!(said(APC, &outlet("1"), &method("<device name='apc' port='1' switch='2'/>")).is_empty());
@@ -418,8 +447,14 @@ mod tests {
         let sbd = "<fencedevice name='sbd' agent='fence_sbd' devices='/dev/sdb'/>";
         let slot = |name: &str| method(&format!("<device name='sbd' plug='{name}'/>"));
         assert!(said(sbd, &slot("a"), &slot("b")).is_empty());
-        assert_eq!(said(sbd, &slot("a"), &slot("A")), ["Error: fencing b resets a: both use the SBD slot A"]);
-        assert_eq!(said(sbd, &slot(""), ""), ["Warning: fence_sbd cannot fence a without devices and plug"]);
+        assert_eq!(
+            said(sbd, &slot("a"), &slot("A")),
+            ["Error: fencing b would also reset a, because both use the SBD slot A"]
+        );
+        assert_eq!(
+            said(sbd, &slot(""), ""),
+            ["Warning: fence_sbd cannot fence a unless the attributes devices and plug are set"]
+        );
         let text = format!(
             "<cluster name='c' config_version='1'><clusternodes><clusternode name='a' nodeid='1'>{}</clusternode>\
              </clusternodes><fencedevices>{sbd}</fencedevices><rm watchdog='/dev/watchdog'/></cluster>",
@@ -432,7 +467,7 @@ mod tests {
         assert_eq!(severity(&text.replace("/dev/watchdog", "/dev/watchdog1")), Some(crate::conf::Severity::Warning));
         assert_eq!(
             said(sbd, &method("<device name='sbd' plug='a' action='Off'/>"), ""),
-            ["Warning: with action off, a second attempt to fence a does not wait for sbd"]
+            ["Warning: with action=\"off\", a second attempt to fence a does not wait until sbd has stopped the node"]
         );
     }
 
@@ -451,7 +486,7 @@ mod tests {
     #[test]
     fn two_power_supplies_are_switched_off_together() {
         let outlet = |port: u8, action: &str| format!("<device name='apc' port='{port}' {action}/>");
-        let told = ["Error: a never loses power: its outlets are rebooted one after the other"];
+        let told = ["Error: fencing does not cut the power of a, because its outlets are rebooted one at a time"];
         assert_eq!(said(APC, &method(&(outlet(1, "") + &outlet(2, ""))), ""), told);
         let (off, on) = ("action='off'", "action='on'");
         let both = [outlet(1, off), outlet(2, off), outlet(1, on), outlet(2, on)].concat();
@@ -481,7 +516,9 @@ mod tests {
         );
         let scsi = "<fencedevice name='disks' agent='fence_scsi'/>";
         let fence = method("<device name='disks'/>");
-        let told = ["Warning: fence_scsi cannot fence a: the node does not register with its disks"];
+        let told = [
+            "Warning: fence_scsi cannot fence a, because the node does not register its reservation key with the shared disks",
+        ];
         assert_eq!(said(scsi, &fence, ""), told);
         let registered = |action: &str| format!("{fence}<unfence><device name='disks' {action}/></unfence>");
         assert!(said(scsi, &registered("action='on'"), &registered("")).is_empty());

@@ -279,7 +279,8 @@ fn check_kdump(ctx: &mut Context<'_>) {
         let text = if methods.len() == 1 {
             "a node that hangs or loses power cannot be fenced: fence_kdump succeeds only after a crash"
         } else {
-            "fence_kdump runs after the power device has failed, and cannot replace it"
+            "fence_kdump is tried only after the power device has failed, but it cannot serve as a fallback \
+                 for that device"
         };
         let hint = "put fence_kdump into the first method, and a power device into the second";
         ctx.warning("kdump-order", ctx.document.place(instance), text, hint);

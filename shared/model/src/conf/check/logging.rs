@@ -98,7 +98,7 @@ fn check_subsystem_count(ctx: &mut Context<'_>) {
     if let Some(surplus) = daemons.into_iter().filter(is_counted).nth(SUBSYSTEMS_MAX) {
         let text =
             sentence!("only the logging settings of the first {max} subsystems have an effect", max = SUBSYSTEMS_MAX);
-        let hint = "move the settings that they share to <logging>";
+        let hint = "move the settings that the subsystems have in common to <logging>";
         ctx.warning("log-subsystem-count", ctx.document.place(surplus), text, hint);
     }
 }

@@ -133,7 +133,8 @@ pub fn drop_known_errors(present: &[Finding], next: &mut [Finding]) {
         if let Some(index) = known.iter().position(|old| old.0 == finding.rule && old.1 == text) {
             known.swap_remove(index);
             finding.severity = Severity::Warning;
-            finding.hint = sentence!("the active version has the same error: {hint}", hint = finding.hint).into();
+            finding.hint =
+                sentence!("this error is already in the active configuration: {hint}", hint = finding.hint).into();
         }
     }
 }
@@ -342,13 +343,16 @@ mod tests {
         let hints: String =
             super::super::load(text).findings.into_iter().map(|finding| finding.hint.to_string()).collect();
         assert!(hints.contains("did you mean fence_ipmilan?"), "{hints}");
-        assert!(hints.contains("remove it here; did you mean ora1?"), "one letter is nearer: {hints}");
+        assert!(
+            hints.contains("remove it from this failover domain; did you mean ora1?"),
+            "one letter is nearer: {hints}"
+        );
         let hints: String = super::super::load(&text.replace("'ora1'", "'db1'"))
             .findings
             .into_iter()
             .map(|it| it.hint.to_string())
             .collect();
-        assert!(hints.contains("remove it here; did you mean ora2.example.com?"), "{hints}");
+        assert!(hints.contains("remove it from this failover domain; did you mean ora2.example.com?"), "{hints}");
     }
 
     fn left(next: &str) -> Vec<String> {

@@ -17,7 +17,7 @@ fn check_network_work(ctx: &mut Context<'_>) {
     let Some(work) = conf.totem.work else { return };
     let place = ctx.document.attribute_place(totem, INTERRUPTION);
     if !(1..=INTERRUPTION_S_MAX).contains(&work.interruption_s) {
-        let text = sentence!("an interruption can last from 1 s to 30 minutes");
+        let text = sentence!("a planned network interruption must last between 1 s and 30 minutes");
         ctx.error("network-work", place.clone(), text, "stop the cluster for this work: ccs -h NODE --stopall");
     }
     let is_drbd = |resource: &Resource| {

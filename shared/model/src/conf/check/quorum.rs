@@ -62,7 +62,12 @@ fn check_qdevice(ctx: &mut Context<'_>) {
             wanted
         );
         let place = ctx.document.attribute_place(element, "votes");
-        ctx.error("qdevice-votes", place, text, "remove votes; the algorithm sets it");
+        ctx.error(
+            "qdevice-votes",
+            place,
+            text,
+            "remove the votes attribute; the algorithm determines the number of votes",
+        );
     }
     if conf.nodes.iter().any(|node| node.votes != 1) {
         let text = sentence!("with a quorum device, each node must have one vote");
@@ -141,13 +146,19 @@ fn check_links(ctx: &mut Context<'_>) {
         let number = ctx.text(interface, "ringnumber").unwrap_or("0");
         if seen.contains(&number) {
             let text = sentence!("link {number} is defined more than once", number);
-            ctx.error("link-duplicate", ctx.document.place(interface), text, "move everything into the first one");
+            ctx.error(
+                "link-duplicate",
+                ctx.document.place(interface),
+                text,
+                "merge the duplicate elements into the first one",
+            );
         }
         seen.push(number);
         let pair = (ctx.text(interface, "knet_ping_interval"), ctx.text(interface, "knet_ping_timeout"));
         if pair.0.is_some() != pair.1.is_some() {
             let text = sentence!("link {number} has only one of knet_ping_interval and knet_ping_timeout", number);
-            let hint = "set both or neither; corosync then derives them from the token timeout";
+            let hint =
+                "set both attributes or neither; if neither is set, corosync derives them from the token timeout";
             ctx.warning("link-ping-pair", ctx.document.place(interface), text, hint);
         }
         for (name, least) in
@@ -176,7 +187,8 @@ fn check_second_port(ctx: &mut Context<'_>) {
     let Some(cman) = ctx.document.select("/cluster/cman").first().copied() else { return };
     let port = port(conf, 1);
     if conf.nodes.iter().all(|node| node.altname.is_some()) && u16::try_from(port).is_err() {
-        let text = sentence!("the second link would use port {port}, which does not exist", port);
+        let text =
+            sentence!("the second link would use port {port}, which is above the highest valid port number", port);
         ctx.error("link-port", ctx.document.attribute_place(cman, "port"), text, "enter a smaller number");
     }
 }
@@ -198,7 +210,8 @@ fn check_times(ctx: &mut Context<'_>) {
         if let Some(root) = ctx.document.root().filter(|_| conf.nodes.len() > 1) {
             let seconds = detection_ms(conf) / 1000;
             let text = sentence!(
-                "no token timeout is set, so the 10 s of RHEL 6 apply: a failed node is detected after about {seconds} s",
+                "no token timeout is set, so the RHEL 6 default of 10 s applies: a failed node is detected \
+                     after about {seconds} s",
                 seconds
             );
             let hint = "set token=\"3000\" in <totem> to detect a failed node three times as fast";
@@ -218,11 +231,19 @@ fn check_times(ctx: &mut Context<'_>) {
         );
         ctx.error("token-range", place, text, "enter the time in milliseconds, for example 3000 for 3 s");
     } else if token < if can_fence { TOKEN_MS_SAFE } else { SHORT_TOKEN_MS } {
-        let text =
-            sentence!("token is {token} ms: a node that pauses for longer, for example under load, is fenced", token);
+        let text = sentence!(
+            "the token timeout is only {token} ms, so a node that pauses for longer, for example under load, \
+                 will be fenced",
+            token
+        );
         let hint = match token == SHORT_TOKEN_MS {
-            true => sentence!("this suits a cluster without fencing; with fencing, set token=\"3000\" in <totem>"),
-            false => sentence!("set token to the usual 3000, or check with clustat --detection that it is safe"),
+            true => sentence!(
+                "this value is suitable only for a cluster without fencing; with fencing, set token=\"3000\" in \
+                 <totem>"
+            ),
+            false => sentence!(
+                "set token to the usual 3000, or use clustat --detection to check that the current value is safe"
+            ),
         };
         ctx.warning("token-short", place, text, hint);
     }
@@ -235,7 +256,8 @@ fn check_join(ctx: &mut Context<'_>, totem: Option<ElementId>) {
     let limit = conf.totem.consensus_ms.map_or(limit, |consensus| consensus.max(limit)).min(TIME_MS_MAX);
     if let Some(join) = conf.totem.join_ms.filter(|join| !(JOIN_MS_MIN..=limit).contains(join)) {
         let text = sentence!(
-            "join=\"{join}\" means {join} ms; corosync accepts {min} ms up to consensus, {limit} ms",
+            "join=\"{join}\" means {join} ms; corosync accepts values from {min} ms up to the consensus \
+                 timeout of {limit} ms",
             join,
             min = JOIN_MS_MIN,
             limit

@@ -72,7 +72,7 @@ fn report_element(ctx: &mut Context<'_>, element: ElementId, parent: &Element) {
     let text = sentence!("unknown element <{name}>", name);
     // Other programs store their own data in the file.
     if name.contains(':') {
-        return ctx.info("unknown-element", place, text, "it is kept but has no effect");
+        return ctx.info("unknown-element", place, text, "it stays in the file, but the cluster ignores it");
     }
     let elsewhere = ELEMENTS.iter().map(Element::name_and_home).find(|(known, _)| *known == name);
     if let Some((_, home)) = elsewhere {
@@ -81,7 +81,7 @@ fn report_element(ctx: &mut Context<'_>, element: ElementId, parent: &Element) {
         return ctx.warning("misplaced-element", place, text, sentence!("move it directly under <{home}>", home));
     }
     let siblings = ELEMENTS.iter().map(Element::name_and_home).filter(|(_, home)| *home == parent.path);
-    let hint = ctx.suggest("it is kept but has no effect", name, siblings.map(|(name, _)| name));
+    let hint = ctx.suggest("it stays in the file, but the cluster ignores it", name, siblings.map(|(name, _)| name));
     ctx.warning("unknown-element", place, text, hint);
 }
 
@@ -231,16 +231,28 @@ mod tests {
     fn typos_are_reported_with_suggestions() {
         assert_eq!(said("<cman/>", "<cman/>"), Vec::<String>::new());
         for (from, to, expected) in [
-            ("<logging", "<loging", "unknown-element: it is kept but has no effect; did you mean logging?"),
+            (
+                "<logging",
+                "<loging",
+                "unknown-element: it stays in the file, but the cluster ignores it; did you mean logging?",
+            ),
             ("<cman/>", "<cman twonode='1'/>", "attribute-unknown: remove it; did you mean two_node?"),
             ("log_level", "loglevel", "attribute-unknown: remove it; did you mean log_level?"),
             ("autostart", "autostrat", "attribute-unknown: remove it; did you mean autostart?"),
             ("autostart='0'", "recoverypolicy='relocate'", "attribute-unknown: remove it; did you mean recovery?"),
             ("xmlfile", "xmlfil", "attribute-unknown: remove it; did you mean xmlfile?"),
             ("<cman/>", "<cman><qdevice host='q'/></cman>", "misplaced-element: move it directly under <cluster>"),
-            ("<service", "<servce/><service", "unknown-element: it is kept but has no effect; did you mean service?"),
+            (
+                "<service",
+                "<servce/><service",
+                "unknown-element: it stays in the file, but the cluster ignores it; did you mean service?",
+            ),
             ("<cman/>", "two_node=1<cman/>", "stray-text: use an attribute, or turn it into a comment: <!-- … -->"),
-            ("<cman/>", "<acme:note>theirs</acme:note><cman/>", "unknown-element: it is kept but has no effect"),
+            (
+                "<cman/>",
+                "<acme:note>theirs</acme:note><cman/>",
+                "unknown-element: it stays in the file, but the cluster ignores it",
+            ),
         ] {
             assert_eq!(said(from, to), [expected], "{to}");
         }

@@ -31,13 +31,17 @@ fn check_quorum(ctx: &mut Context<'_>) {
         return;
     }
     if is_split {
-        let text = sentence!("a watchdog cannot fence with two_node: after a split, both nodes keep quorum and run");
+        let text = sentence!(
+            "watchdog fencing does not work with two_node: after a network split, both nodes keep quorum and \
+             continue to run"
+        );
         let hint = "add a quorum device or a third node, or use a fence device instead";
         ctx.error("watchdog-two-quorums", ctx.document.place(device), text, hint);
     }
     if keeps_vote {
         let text = sentence!(
-            "a watchdog cannot fence with lms and wait_for_all: a node that loses the quorum device keeps its vote"
+            "watchdog fencing does not work with the lms algorithm and wait_for_all: a node that loses \
+                 contact with the quorum device keeps the device's vote"
         );
         let hint = "remove wait_for_all, or use the algorithm ffsplit";
         ctx.error("watchdog-two-quorums", ctx.document.place(device), text, hint);
@@ -82,9 +86,10 @@ fn check_attributes(ctx: &mut Context<'_>) {
                 "name" | "agent" | "nodename" => continue,
                 _ if value.is_empty() => continue,
                 DEVICE if !value.starts_with('/') => (invalid, sentence!("enter a path such as /dev/watchdog1")),
-                DEVICE if of_rm.is_some_and(|other| other != value) => {
-                    (invalid, sentence!("remove it; the watchdog of <rm> is also used for fencing"))
-                }
+                DEVICE if of_rm.is_some_and(|other| other != value) => (
+                    invalid,
+                    sentence!("remove this attribute; the watchdog that is set in <rm> is also used for fencing"),
+                ),
                 TIMEOUT if watchdog::parse_timeout_s(value).is_none() => {
                     (invalid, sentence!("enter {min} to {max} seconds", min = TIMEOUT_S_MIN, max = TIMEOUT_S_MAX))
                 }
@@ -109,7 +114,7 @@ fn check_vote_timeout(ctx: &mut Context<'_>) {
     let least = timeout.saturating_mul(6) / 5;
     if sync <= least {
         let text = sentence!("sync_timeout is {sync} ms, but the quorum device needs {least} ms to vote", sync, least);
-        let hint = "remove timeout and sync_timeout; with watchdogs they follow the token timeout";
+        let hint = "remove timeout and sync_timeout; with watchdog fencing, they are derived from the token timeout";
         ctx.warning("watchdog-vote-timeout", ctx.document.place(element), text, hint);
     }
 }

@@ -27,7 +27,8 @@ pub fn changes_refused(present: &str, next: &str) -> Vec<Finding> {
     for (before, after) in new.nodes.iter().filter_map(|node| Some((kept(node)?, node))) {
         if before.name != after.name {
             let text = sentence!(
-                "node ID {id} is {before} and not {after}; corosync cannot change a node's first address while it runs",
+                "node ID {id} belongs to {before} and cannot be given to {after}, because corosync cannot \
+                     change a node's first address while it runs",
                 id = after.id,
                 before = before.name,
                 after = after.name

@@ -51,7 +51,7 @@ pub(in crate::conf) fn parse(text: &str) -> (Document, Vec<Finding>) {
         parser.report(
             "malformed-xml",
             (1, 1),
-            sentence!("the file is the source of a web page: it has &lt; instead of <"),
+            sentence!("the file looks like the HTML source of a web page: it contains &lt; instead of <"),
             "copy the text from the page as the browser shows it",
         );
         parser.keep_rest();
@@ -384,7 +384,9 @@ fn tag_hint(error: &xml::TagError) -> &'static str {
         xml::TagError::Duplicate { .. } => "remove one of them",
         xml::TagError::Reference { .. } => "write & as &amp;",
         xml::TagError::TooMany { .. } => "check that this is a cluster.conf file",
-        xml::TagError::Typographic { .. } => "copied from a web page? Type the character on the keyboard",
+        xml::TagError::Typographic { .. } => {
+            "retype the character on the keyboard; it may have been copied from a web page"
+        }
     }
 }
 
@@ -419,7 +421,7 @@ mod tests {
             ("", "1:1 / malformed-xml: the file contains no elements | add <cluster name=\"…\" config_version=\"1\">"),
             (
                 "\n&lt;a>",
-                "1:1 / malformed-xml: the file is the source of a web page: it has &lt; instead of < | copy the text \
+                "1:1 / malformed-xml: the file looks like the HTML source of a web page: it contains &lt; instead of < | copy the text \
                     from the page as the browser shows it",
             ),
             ("<a><b></a>", "1:7 /a/b malformed-xml: expected `</b>`, but `</a>` was found | close <b> first"),

@@ -342,7 +342,7 @@ impl EditError {
             Self::NotFound { what, name } => sentence!("{what} {name} does not exist", what, name),
             Self::Exists { what, name } => sentence!("{what} {name} already exists", what, name),
             Self::InUse { what, name, users } => sentence!(
-                "{what} {name} is used by {users}; remove it there first",
+                "{what} {name} is still used by {users}; remove those references first",
                 what,
                 name,
                 users = Text::list(users.iter().cloned())

@@ -60,13 +60,14 @@ impl AddressUse {
             severity: Severity::Error,
             place: self.place,
             text: sentence!(
-                "{address} is the address of {node}: {service} would cut off the node",
+                "{address} is the address of the node {node}, so using it for {service} would cut that node \
+                     off from the network",
                 address,
                 node,
                 service
             )
             .into(),
-            hint: "use an address that only this service has".into(),
+            hint: "choose an address that nothing but this service uses".into(),
         }
     }
 
@@ -87,8 +88,12 @@ impl AddressUse {
     pub fn of_neighbor(self, address: IpAddr, mac: &str) -> Finding {
         Finding {
             severity: Severity::Warning,
-            text: sentence!("the address {address} may be in use: the device {mac} responds for it", address, mac)
-                .into(),
+            text: sentence!(
+                "the address {address} may be in use: a device with the MAC address {mac} already responds to it",
+                address,
+                mac
+            )
+            .into(),
             ..self.of_machine(address)
         }
     }

@@ -160,7 +160,10 @@ impl Fields<'_> {
         let endpoint = self.text("endpoint").map(|text| text.trim_start_matches("https://").trim_end_matches('/'));
         let endpoint = endpoint.filter(|text| host_and_port(text).is_some()).ok_or_else(|| Fault {
             field: "endpoint",
-            hint: sentence!("enter the HTTPS server of the bucket, such as s3.eu-central-1.amazonaws.com"),
+            hint: sentence!(
+                "enter the hostname of the S3 server (HTTPS) that hosts the bucket, such as \
+                 s3.eu-central-1.amazonaws.com"
+            ),
         })?;
         let no_path = || Fault { field: "ca_file", hint: sentence!("enter the full path of a certificate file") };
         let secret = self.text("secret").filter(|secret| sealed::is_value(secret));
@@ -204,7 +207,7 @@ impl Backup {
         let repository = fields.repository(repository)?;
         let schedule = Schedule::parse(fields.text("schedule").unwrap_or("daily")).ok_or_else(|| Fault {
             field: "schedule",
-            hint: sentence!("enter daily 02:00, weekly sunday 02:00, hourly, or every 6h"),
+            hint: sentence!("enter a schedule such as: daily 02:00, weekly sunday 02:00, hourly, or every 6h"),
         })?;
         let keep_days = fields.text("keep").map_or(Some(KEEP_DAYS_DEFAULT), days).ok_or_else(|| Fault {
             field: "keep",

@@ -134,7 +134,11 @@ impl Application {
         }
         let store = text("store").map(|it| it.trim_end_matches('/').to_owned());
         if store.as_ref().is_some_and(|it| it != NO_STORE && !is_apart(Path::new(it), Path::new(&directory))) {
-            return Err(("store", "enter the full path of a folder that is neither in the directory nor above it"));
+            return Err((
+                "store",
+                "enter the full path of a folder that is outside of the project directory and is not one of its \
+                 parent folders",
+            ));
         }
         Ok(Self {
             store,

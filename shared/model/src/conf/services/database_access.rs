@@ -48,10 +48,12 @@ fn fields(line: &str) -> Result<Vec<String>, Sentence> {
                 }
             }
             '“' | '”' | '‘' | '’' | '\'' if !is_quoted => {
-                return Err(sentence!("put names between plain double quotes"));
+                return Err(sentence!("put names in straight double quotes, not in single or curly quotes"));
             }
             '@' if !is_quoted && (field.is_empty() || field.ends_with(',')) => {
-                return Err(sentence!("a rule cannot include a file; list the names"));
+                return Err(sentence!(
+                    "an access rule cannot include a file with @; list the names in the rule itself"
+                ));
             }
             _ => {
                 is_quoted ^= letter == '"';
@@ -78,8 +80,12 @@ fn one_of(text: &str, choices: &[&str]) -> Result<(), Sentence> {
 }
 
 fn check(fields: &[&str]) -> Result<(), Sentence> {
-    let incomplete =
-        || sentence!("write type, database, user, address and method, such as: host all ann 192.0.2.0/24 md5");
+    let incomplete = || {
+        sentence!(
+            "write the rule as connection type, database, user, address and authentication method, such as: host \
+             all ann 192.0.2.0/24 md5"
+        )
+    };
     let [kind, _, _, rest @ ..] = fields else { return Err(incomplete()) };
     one_of(kind, &TYPES)?;
     let (is_remote, rest) = match rest {
@@ -94,17 +100,23 @@ fn check(fields: &[&str]) -> Result<(), Sentence> {
     one_of(method, &METHODS)?;
     let needed = match *method {
         "trust" if is_remote => {
-            return Err(sentence!("trust admits other machines without a password; use scram-sha-256"));
+            return Err(sentence!(
+                "the method trust lets other machines connect without a password; use scram-sha-256 instead"
+            ));
         }
         "peer" => "local",
         "cert" => "hostssl",
         _ => *kind,
     };
     if needed != *kind {
-        return Err(sentence!("the method {method} needs the type {needed}", method, needed));
+        return Err(sentence!(
+            "the authentication method {method} requires the connection type {needed}",
+            method,
+            needed
+        ));
     }
     options.iter().try_for_each(|option| match option.trim_start_matches('"').split_once('=') {
-        Some(_) if *method == "reject" => Err(sentence!("the method reject has no options")),
+        Some(_) if *method == "reject" => Err(sentence!("the authentication method reject does not accept options")),
         Some(_) if has_secret(option) => {
             Err(sentence!("every user of the console can read the rules, so they cannot contain a password"))
         }
@@ -137,7 +149,7 @@ fn is_this_node(text: &str) -> Result<bool, Sentence> {
     let Some((address, length)) = text.split_once('/') else {
         if let Ok(address) = text.parse::<IpAddr>() {
             let length = if address.is_ipv4() { 32 } else { 128 };
-            return Err(sentence!("add the length of the prefix: {text}/{length}", text, length));
+            return Err(sentence!("add the prefix length to the address, such as {text}/{length}", text, length));
         }
         let is_name = text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
             && text.contains(|letter: char| letter.is_ascii_alphabetic());
@@ -183,21 +195,21 @@ mod tests {
     #[test]
     fn invalid_rules_name_their_fault() {
         for (line, hint) in [
-            ("host all all md5", "write type, database"),
+            ("host all all md5", "write the rule as connection type"),
             ("include_dir a b c", "include_dir is not available"),
-            ("host all all 10.0.0.1 md5", "add the length of the prefix: 10.0.0.1/32"),
+            ("host all all 10.0.0.1 md5", "add the prefix length to the address, such as 10.0.0.1/32"),
             ("host all all 10.0.0.300 md5", "10.0.0.300 is not a valid address"),
             ("host all all 10.0.0.0/33 md5", "10.0.0.0/33 is not a valid address"),
             ("host all all all scram", "scram is not available"),
-            ("host all all 127.0.0.1/0 trust", "trust admits"),
-            ("host all all all cert", "the method cert needs the type hostssl"),
-            ("host all all all reject a=b", "the method reject has no options"),
+            ("host all all 127.0.0.1/0 trust", "the method trust lets other machines"),
+            ("host all all all cert", "the authentication method cert requires the connection type hostssl"),
+            ("host all all all reject a=b", "the authentication method reject does not accept options"),
             ("host all all all ldap ldapserver=a,ldapbindpasswd=b", "every user"),
-            ("host all a,@/etc/shadow all md5", "a rule cannot include"),
+            ("host all a,@/etc/shadow all md5", "an access rule cannot include"),
             ("host all all all md5 a=\\ # b", "write the whole rule"),
             ("host all all all md5\nlocal all all trust", "remove the line break"),
             ("host all \"ann all md5", "close the quotation mark"),
-            ("host all “ann” all md5", "put names between"),
+            ("host all “ann” all md5", "put names in straight"),
         ] {
             assert!(parse(line).is_err_and(|error| error.to_string().starts_with(hint)), "{line}: {:?}", parse(line));
         }

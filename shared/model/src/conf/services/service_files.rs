@@ -83,17 +83,22 @@ pub fn objection(conf: &Conf, service: &ServiceName, path: &str) -> Option<Sente
     }
     let reserved = OF_NODE.split(' ').find(|own| overlap(path, own));
     if path.rfind('/') == Some(0) || reserved.is_some() {
-        return Some(sentence!("{path} has files that belong to the node", path));
+        return Some(sentence!(
+            "{path} cannot be synchronized, because it contains system files that are specific to each node",
+            path
+        ));
     }
     conf.services.iter().find_map(|other| {
         let name = other.name.bare();
         let is_storage =
             |thing: FootprintItem| matches!(thing, FootprintItem::MountPoint { path: own, .. } if overlap(path, &own));
         if start_order(other).into_iter().flat_map(things).any(is_storage) {
-            return Some(sentence!("{path} overlaps with the storage of {name}", path, name));
+            return Some(sentence!("{path} overlaps with a file system that the service {name} mounts", path, name));
         }
         let is_taken = other.name != *service && other.files.paths.iter().any(|own| overlap(path, own));
-        is_taken.then(|| sentence!("{path} overlaps with the files of {name}", path, name))
+        is_taken.then(|| {
+            sentence!("{path} overlaps with a path that is already synchronized for the service {name}", path, name)
+        })
     })
 }
 
@@ -128,7 +133,8 @@ impl FileSet {
         }
         let is_outside = |path: &&String| path.contains('/') && !self.paths.iter().any(|root| is_within(path, root));
         let stray = self.except.iter().find(is_outside).filter(|_| !self.is_empty());
-        let stray = stray.map(|path| sentence!("the exception {path} is outside the synchronized paths", path));
+        let stray =
+            stray.map(|path| sentence!("the excluded path {path} is not inside any of the synchronized paths", path));
         self.paths.iter().find_map(|path| objection(conf, service, path)).or(stray)
     }
 }
@@ -148,14 +154,14 @@ mod tests {
     fn paths_of_the_node_and_of_other_services_are_refused() {
         for (paths, words) in [
             ("/etc/nginx /etc/default/nginx /etc/systemd/system/a.service", ""),
-            ("/etc", "belong to the node"),
-            ("/etc/systemd/system", "belong to the node"),
-            ("/etc/ssh/ssh_host_rsa_key", "belong to the node"),
+            ("/etc", "specific to each node"),
+            ("/etc/systemd/system", "specific to each node"),
+            ("/etc/ssh/ssh_host_rsa_key", "specific to each node"),
             ("/etc/nginx/../shadow", "not the full path"),
             ("/", "not the full path"),
             ("nginx", "not the full path"),
-            ("/srv/b/conf", "storage of b"),
-            ("/etc/b/x", "files of b"),
+            ("/srv/b/conf", "the service b mounts"),
+            ("/etc/b/x", "synchronized for the service b"),
         ] {
             let text = format!(
                 "<cluster name='c' config_version='1'><clusternodes><clusternode name='n' nodeid='1'/></clusternodes>\

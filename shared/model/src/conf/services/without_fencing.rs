@@ -189,7 +189,8 @@ fn risk_of_two_owners(resource: &Resource) -> Option<Sentence> {
             resource
         )),
         Runner::Ocf { agent, .. } if !is_known && !STATELESS_AGENTS.contains(&agent.as_str()) => Some(sentence!(
-            "{resource} may run on two nodes, and it is unknown whether its agent allows that",
+            "{resource} may run on two nodes at once, and the cluster cannot tell whether that is safe for \
+                 this resource agent",
             resource
         )),
         _ => None,
@@ -229,10 +230,16 @@ impl Conf {
         }
         if let Some(resource) = start_order(service).into_iter().find(|resource| cloud_address(resource).is_some()) {
             let resource = &resource.name;
-            return Some(sentence!("{resource} is a cloud address, which the nodes cannot probe", resource));
+            return Some(sentence!(
+                "{resource} is a cloud IP address, so the other nodes cannot check whether the active node still \
+                 answers on it",
+                resource
+            ));
         }
         if floating_addresses(service).is_empty() {
-            return Some(sentence!("it has no floating IP address that the nodes could probe"));
+            return Some(sentence!(
+                "it has no floating IP address with which the other nodes could check whether it is still running"
+            ));
         }
         let needs_fencing = |other: &&Service| match other.copies {
             true => shared_data_of(other).is_some(),
@@ -336,7 +343,7 @@ mod tests {
             assert!(refusal(&web("", resources)).starts_with("it has no floating IP"), "{resources}");
         }
         let cloud = format!("{IP}<ocf name='x' type='aws-vpc-move-ip' ip='192.0.2.80'/>");
-        assert!(refusal(&web("", &cloud)).contains("cloud address"));
+        assert!(refusal(&web("", &cloud)).contains("cloud IP address"));
         assert_eq!(refusal(&web("recovery='fence'", IP)), "its recovery policy is fence");
     }
 
@@ -363,7 +370,7 @@ mod tests {
             ("<mysql name='x'/>", "may accept writes on two nodes"),
             ("<systemd unit='report.timer'/>", "may run twice"),
             ("<compose name='x' directory='/srv/a'/>", "must not write to volumes"),
-            ("<ocf name='x' type='own' provider='site'/>", "unknown whether its agent allows that"),
+            ("<ocf name='x' type='own' provider='site'/>", "cannot tell whether that is safe"),
         ] {
             let conf = conf(&web("", &format!("{IP}{resource}")));
             let risks: String = risks_of_two_owners(&conf.services[0]).iter().map(Sentence::text).collect();

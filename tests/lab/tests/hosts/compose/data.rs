@@ -206,7 +206,10 @@ fn failed_or_interrupted_adoption_starts_the_containers_again() -> Result<()> {
         };
         last_copy("echo rsync: No space left on device >&2; exit 11")?;
         let said = shop.sh(1, &format!("! {} 2>&1", add_app("")))?;
-        expect_texts(&said, &["No space left", "The containers run again with plain Compose"])?;
+        expect_texts(
+            &said,
+            &["No space left", "The containers are running again under Docker Compose, outside the cluster"],
+        )?;
         ensure!(!said.contains("--rmfolder"), "the task has created no folder: {said}");
         order(shop, NODE1, 1)?;
 
@@ -218,7 +221,10 @@ fn failed_or_interrupted_adoption_starts_the_containers_again() -> Result<()> {
         // Another service takes the name, so the task fails when the containers are gone.
         last_copy(&format!("{CCS} --addservice shop >/dev/null"))?;
         let said = shop.sh(1, &format!("! {} 2>&1", add_app("")))?;
-        expect_texts(&said, &["already exists", "The containers run again with plain Compose"])?;
+        expect_texts(
+            &said,
+            &["already exists", "The containers are running again under Docker Compose, outside the cluster"],
+        )?;
         order(shop, NODE1, 3)?;
         shop.sh(1, "docker exec shop-web-1 ls /cache/old; docker exec shop-web-1 touch /cache/new")?;
 

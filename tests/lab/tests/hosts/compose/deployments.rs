@@ -14,7 +14,8 @@ pub(super) const DEPLOYMENTS: [&str; 3] = [
     find . -mindepth 1 -delete; git clone -qu 'git upload-pack' $new .; cp -a $new/{.env,data} .
     docker compose up -d --force-recreate",
 ];
-const EXPOSED: &str = "A deployment can delete the volumes of shop, because they are in /srv/shop/.cluster";
+const EXPOSED: &str =
+    "Deploying the application can delete the volumes of shop, because they are stored in /srv/shop/.cluster";
 
 pub(super) fn with_git() -> LabOptions {
     LabOptions::hosts(2).bind("/usr/bin/git", "/usr/bin/git")
@@ -142,13 +143,13 @@ fn store_is_used_only_if_all_nodes_share_it() -> Result<()> {
         extend(shop, "services: {worker: {volumes: ['.:/project:ro']}}")?;
         shop.start_by_hand(1)?;
         refused(shop, &add_app("store=/srv/own"), "/srv/own is not the same folder on all nodes")?;
-        expect_texts(&shop.sh(1, &add_app("2>&1"))?, &[EXPOSED, "as store=PATH", "worker mounts all of /srv/shop"])?;
+        expect_texts(&shop.sh(1, &add_app("2>&1"))?, &[EXPOSED, "use store=PATH", "worker mounts all of /srv/shop"])?;
         let containers = shop.sh(1, &format!("ln -s {DIRECTORY}/data /mnt/volumes/link; docker ps -q"))?;
         for (words, text) in [
-            ("", "The nodes have no shared folder next to /srv/shop"),
+            ("", "There is no shared folder for the volumes next to /srv/shop"),
             ("store=/srv/other", "/srv/other is not the same folder on all nodes"),
-            ("store=/srv/shop/volumes", "neither in the directory nor above it"),
-            ("store=/mnt/volumes/link/new", "neither in the directory nor above it"),
+            ("store=/srv/shop/volumes", "outside of the project directory"),
+            ("store=/mnt/volumes/link/new", "outside of the project directory"),
         ] {
             refused(shop, &format!("{CCS} --movevolumes shop {words}"), text)?;
         }

@@ -57,7 +57,10 @@ fn projects_move_together_and_one_joins_without_an_outage() -> Result<()> {
         ["wiki", "blog"].into_iter().try_for_each(|name| reaches(ADDRESS, name))?;
         cluster.wait_members(1, &[1, 2], SOON)?;
         let started = shop.sh(1, others)?;
-        expect_texts(&shop.sh(1, &format!("! {CCS} --rmapp shop project=proxy 2>&1"))?, &["Clients need"])?;
+        expect_texts(
+            &shop.sh(1, &format!("! {CCS} --rmapp shop project=proxy 2>&1"))?,
+            &["The service requires containers"],
+        )?;
         shop.sh(
             1,
             &format!("{CCS} --rmapp shop project=blog; grep blog /var/lib/docker/volumes/blog_pages/_data/index.html"),

@@ -65,7 +65,7 @@ fn typo_is_reported_and_the_project_that_last_ran_starts() -> Result<()> {
         compose(shop, 1, "kill worker; docker wait shop-worker-1")?;
         adopt(shop)?;
         compose(shop, 1, "up -d worker")?;
-        shop.shows(2, PROBLEMS, "worker runs on node1, but will not follow shop")?;
+        shop.shows(2, PROBLEMS, "worker runs on node1, but will not move with shop")?;
 
         // Compose accepts this one, and would create an empty folder.
         let edit = |script: &str| shop.sh(2, &format!("sed -i '{script}' {DIRECTORY}/compose.yaml"));

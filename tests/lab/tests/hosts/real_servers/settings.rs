@@ -122,7 +122,10 @@ impl Server<'_> {
 
     fn holds_typo_back(&self) -> Result<()> {
         if self.has_test() {
-            self.is_reported(&format!("do not get the changes to {} .* rejects", self.mistyped_file()))?;
+            self.is_reported(&format!(
+                "The changes to {} .* are not copied to the failover nodes .* rejects",
+                self.mistyped_file()
+            ))?;
         }
         sh(self.cluster, 2, &format!("! grep canary {}", self.mistyped_file())).map(drop)
     }
@@ -190,7 +193,7 @@ fn edit_on_the_owner_is_reported_or_follows_the_service() -> Result<()> {
     batch.faults.extend(problems());
 
     batch.step("edit", 1, |it| it.make_edit());
-    batch.step("reported", 1, |it| it.is_reported(&format!("other settings .*{}", it.file())));
+    batch.step("reported", 1, |it| it.is_reported(&format!("The settings of .* differ from those on .*{}", it.file())));
     batch.step("undo", 1, |it| sh(cluster, 1, &format!("cat /root/{} >{}", it.row.name, it.file())).map(drop));
     batch.step("declare", 1, |it| it.declare());
     batch.step("edit again", 1, |it| it.make_edit());
@@ -205,7 +208,7 @@ fn edit_on_the_owner_is_reported_or_follows_the_service() -> Result<()> {
     batch.step("power cut", 1, |it| it.serves_edit());
     cluster.wait_members(2, &[1, 2], SERVED_LIMIT)?;
     batch.step("late edit", 1, |it| {
-        it.is_reported(&format!("node1 has changes .*{}", it.file()))?;
+        it.is_reported(&format!("on node1 contain changes .*{}", it.file()))?;
         sh(cluster, 1, &format!("grep too-late {}", it.file())).map(drop)
     });
     ensure!(batch.faults.is_empty(), "{}", batch.faults.join("\n"));

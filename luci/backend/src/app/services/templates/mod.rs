@@ -79,7 +79,9 @@ impl App {
         let current = self.current_conf(cluster).await;
         let text = current.map(|current| current.stored.text).unwrap_or_default();
         let found = tokio::time::timeout(LIST_WAIT, Box::pin(running_servers(&reach, &text))).await;
-        let gaps = vec!["Cannot list the servers of all nodes. Enter the name of the unit.".into()];
+        let gaps = vec![
+            "Cannot list the server programs running on all nodes. Enter the name of the systemd unit manually.".into(),
+        ];
         found.ok().and_then(Result::ok).unwrap_or(RunningServers { servers: Vec::new(), gaps })
     }
 

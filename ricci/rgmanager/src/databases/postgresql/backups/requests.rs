@@ -148,7 +148,7 @@ impl BackupWork {
         let mut state = match all.get(&key) {
             Some(it) if (it.number, it.kind) == (number, kind) && !is_stale(&it.state.borrow()) => it.state.clone(),
             Some(it) if it.number > number && !it.task.is_finished() => {
-                return WorkState::Failed { text: sentence!("a later task has taken over").into() };
+                return WorkState::Failed { text: sentence!("this operation was superseded by a newer task").into() };
             }
             _ => {
                 if let Some(earlier) = all.remove(&key) {
@@ -202,12 +202,21 @@ fn summary(RestoreState { label, size_bytes, last_commit, paused_at, warnings, .
     let size = bytes_text(*size_bytes);
     let result = match last_commit {
         _ if paused_at.is_some() => {
-            sentence!("{size} from the backup {label}; the last commits follow after the stop", size, label)
+            sentence!(
+                "restored {size} from the backup {label}; the most recent transactions will be applied after the \
+                 database is stopped",
+                size,
+                label
+            )
         }
         Some(at) => {
             sentence!("{size} from the backup {label}; last commit: {time}", size, label, time = state_text::time(*at))
         }
-        None => sentence!("{size} from the backup {label}; no commit followed it", size, label),
+        None => sentence!(
+            "restored {size} from the backup {label}; no transactions were committed after that backup",
+            size,
+            label
+        ),
     };
     Text::clauses(
         [result].into_iter().chain(warnings.iter().map(|text| sentence!("warning: {text}", text))).map(Text::from),
@@ -336,7 +345,7 @@ impl BackupTarget {
         let recovered = recovery.ensure(&recovery.archive().await?, false).await?;
         let open = self.program.files.open_scratch(stay_s).await?;
         let usage = sentence!(
-            "readable until {until}, as root on this node: {command}",
+            "the restored copy is available until {until}; to read it, run as root on this node: {command}",
             until = state_text::time(open.until),
             command = open.command
         );

@@ -62,8 +62,9 @@ impl Configuration {
             (!names.is_empty()).then(|| {
                 sentence!("The repository does not store settings that may contain a password: {names}", names)
             }),
-            (!networks.is_empty())
-                .then(|| sentence!("The former database had other client networks: {networks}", networks)),
+            (!networks.is_empty()).then(|| {
+                sentence!("The original database allowed clients from different networks: {networks}", networks)
+            }),
         ];
         texts
             .into_iter()

@@ -127,7 +127,7 @@ impl BackupEntries {
             Some(true) if has_passphrase => Ok(true),
             Some(true) => Err(invalid("passphrase", sentence!("enter the passphrase, on one line"))),
             Some(false) if entered.is_none() => Ok(false),
-            _ => Err(invalid("encrypt", sentence!("enter yes with a passphrase, or no without one"))),
+            _ => Err(invalid("encrypt", sentence!("enter yes if you provide a passphrase, or no if you do not"))),
         }
     }
 
@@ -157,11 +157,17 @@ impl BackupEntries {
         attributes.extend(given.map(|(field, text)| (format!("{PREFIX}{field}"), bare(text).to_owned())));
         let backup = Backup::read(&attributes).map_err(|fault| invalid(fault.field, fault.hint))?;
         let backup = backup.ok_or_else(|| {
-            invalid("repository", sentence!("{name} has no backups yet; enter a repository", name = database.name))
+            invalid(
+                "repository",
+                sentence!(
+                    "backups of {name} are not set up yet; enter a repository to store them in",
+                    name = database.name
+                ),
+            )
         })?;
         let unused = for_bucket.iter().find(|(_, text)| !bare(text).is_empty());
         if let Some((field, _)) = unused.filter(|_| !matches!(backup.repository.storage, Storage::S3(_))) {
-            return Err(invalid(field, sentence!("this applies only to S3; leave it empty")));
+            return Err(invalid(field, sentence!("this field applies only to an S3 repository; leave it empty")));
         }
         let mut attributes = backup.attributes();
         let new_secret = self.secret_key().map(|_| format!("{}.backup.{unique:08x}", plain_name(&database.name)));
@@ -205,7 +211,7 @@ impl RestoreEntries {
         let name = service.name.bare();
         match conf.copy_nodes(service).any(|one| one.name == node) {
             true => Ok(Some(node)),
-            false => Err(invalid("node", sentence!("{node} has no instance of {name}", node, name))),
+            false => Err(invalid("node", sentence!("the database {name} has no instance on {node}", node, name))),
         }
     }
 }

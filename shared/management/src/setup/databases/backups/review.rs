@@ -110,7 +110,8 @@ fn check_nodes(setup: &Setup, reports: &[RepositoryReport]) -> Vec<Finding> {
     }
     let remedy = match Backup::read(&setup.attributes).ok().flatten().map(|backup| backup.repository.storage) {
         Some(Storage::Ssh { .. }) => sentence!(
-            "Install the same pgBackRest on that host, and let it and the user postgres of each node log in to each other with SSH keys."
+            "Install the same version of pgBackRest on the repository host. Set up SSH keys so that this host \
+                 and the user postgres on each node can log in to each other."
         ),
         Some(Storage::S3(_)) => sentence!("Check the endpoint, its certificate, the bucket and the key."),
         _ => sentence!("Mount the folder on every node, and let the user postgres write to it."),
@@ -138,15 +139,19 @@ fn check_archive(database: &Database, setup: &Setup, reports: &[RepositoryReport
         is_set("archive_command") || is_set("archive_library") || answers(reports).any(|it| it.1.has_other_archiver);
     let mut changes =
         vec![sentence!("Archive the WAL of the primary in {repository}", repository = setup.repository())];
-    changes
-        .extend(has_other.then(|| sentence!("Replace the current archive_command; its archive receives no more WAL")));
+    changes.extend(has_other.then(|| {
+        sentence!("Replace the current archive_command, so that the existing archive no longer receives WAL files")
+    }));
     changes.extend(database.backup().map(|earlier| {
         sentence!("Leave the earlier backups in {repository}", repository = earlier.repository.to_string())
     }));
     let finding = (has_other && !setup.replaces_archiver).then(|| {
         error(
             sentence!("{name} already has an archive_command", name = database.name),
-            sentence!("If you no longer need that archive, confirm with replace_archive_command=yes."),
+            sentence!(
+                "If you no longer need the archive that this command writes, confirm with \
+                 replace_archive_command=yes."
+            ),
         )
     });
     (finding, changes)
@@ -162,8 +167,8 @@ fn check_confinement(reports: &[RepositoryReport]) -> impl Iterator<Item = Findi
                 nodes
             ),
             sentence!(
-                "For S3, SSH or NFS, run there first: setsebool -P cluster_postgresql_archive on. A folder on a disk \
-                 needs the label postgresql_db_t."
+                "For a repository on S3, SSH or NFS, first run on these nodes: setsebool -P \
+                     cluster_postgresql_archive on. A folder on a disk needs the SELinux label postgresql_db_t."
             ),
         )
     })
@@ -194,19 +199,28 @@ pub fn review_setup(
     };
     if primary.is_some_and(is_other) {
         findings.push(error(
-            sentence!("{repository} has the backups of another database named {name}", repository, name),
-            sentence!("Choose another folder. To get that data instead, restore {name} from this repository.", name),
+            sentence!(
+                "{repository} already contains the backups of a different database that is also named {name}",
+                repository,
+                name
+            ),
+            sentence!(
+                "Choose another folder. If you want the data in those backups, restore {name} from this \
+                 repository instead.",
+                name
+            ),
         ));
     }
     findings.extend(rival.map(|rival| error(still_written(setup, rival), sentence!("Choose another folder."))));
     if setup.new_passphrase.is_some() {
         changes.push(sentence!(
-            "Encrypt the repository. Keep the passphrase outside of the cluster: no restore works without it"
+            "Encrypt the repository. Store the passphrase outside the cluster, because you cannot restore a \
+                 backup without it"
         ));
     }
     if database.backup().is_none() {
         changes
-            .push(sentence!("Restart the instances one by one if they do not archive yet; clients must connect again"));
+            .push(sentence!("Restart the instances one by one if WAL archiving is not on yet; clients must reconnect"));
     }
     if let Ok(Some(Backup { schedule, keep_days: days, tests_weekly, .. })) = Backup::read(&setup.attributes) {
         changes.push(sentence!("Make a backup on this schedule: {schedule}", schedule = schedule.to_string()));
@@ -234,10 +248,13 @@ fn of_target(restoring: RestoreContext<'_>, catalog: &Catalog, now: Time) -> Opt
         Some(hole_warning(restoring, catalog))
     } else if at > last.until {
         let text = sentence!("The archive ends at {until}", until = state_text::time(last.until));
-        let remedy = sentence!("The restore fails unless the archive has a later commit. Otherwise enter latest.");
+        let remedy = sentence!(
+            "The restore fails unless the archive contains a commit after the time that you chose. To restore \
+             everything in the archive, enter latest."
+        );
         (!restoring.is_archiving || catalog.has_hole).then(|| warning(text, remedy))
     } else {
-        Some(error(sentence!("{time} cannot be restored", time), possible))
+        Some(error(sentence!("The database cannot be restored to {time}", time), possible))
     }
 }
 
@@ -250,15 +267,19 @@ fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
     let until = ends.find(|&until| target.0 / 1000 == until.0 / 1000 && target <= until && ends_at_hole(until))?;
     let time = state_text::exact_time(until.plus_ms(1).0.saturating_mul(1000));
     Some(warning(
-        sentence!("The last commit before the gap in the archive is later in this second"),
-        sentence!("To include it, enter {time}.", time),
+        sentence!(
+            "The time that you chose is a fraction of a second before the last commit that precedes the gap in \
+             the archive"
+        ),
+        sentence!("To include that commit, enter {time}.", time),
     ))
 }
 
 fn hole_warning(restoring: RestoreContext<'_>, catalog: &Catalog) -> Finding {
     let name = &restoring.database.name;
     let periods = state_text::periods(&catalog.periods);
-    let remedy = sentence!("The commits after the gap are left out. These times can be restored: {periods}.", periods);
+    let remedy =
+        sentence!("Commits after the gap will not be restored. You can restore to these times: {periods}.", periods);
     warning(sentence!("The WAL archive of {name} has a gap", name), remedy)
 }
 
@@ -268,7 +289,13 @@ fn of_gaps(restoring: RestoreContext<'_>, catalog: &Catalog) -> impl Iterator<It
     let hole = ends_early.then(|| hole_warning(restoring, catalog));
     let foreign = catalog.foreign_timeline.map(|timeline| {
         let text = sentence!("Another server has archived the timeline {timeline} in this repository", timeline);
-        warning(text, sentence!("The restore ignores its commits. Make sure that it no longer archives there."))
+        warning(
+            text,
+            sentence!(
+                "The restore ignores the commits of that server. Make sure that the server no longer archives to this \
+             repository."
+            ),
+        )
     });
     hole.into_iter().chain(foreign)
 }
@@ -291,8 +318,11 @@ fn of_configuration(restoring: RestoreContext<'_>, reports: &[RepositoryReport])
             repository = setup.repository()
         ));
         findings.extend(database.backup().map(|_| {
-            let text = sentence!("A clone cannot continue the backups of {name}", name = database.name);
-            error(text, sentence!("Turn them off first: ccs --rmbackup {name}", name = database.name))
+            let text = sentence!(
+                "{name} cannot be restored as a clone while its own backups are turned on",
+                name = database.name
+            );
+            error(text, sentence!("Turn off the backups first: ccs --rmbackup {name}", name = database.name))
         }));
     } else {
         let (archiver, archive) = check_archive(database, setup, reports);
@@ -308,14 +338,17 @@ fn of_catalog(restoring: RestoreContext<'_>, reports: &[RepositoryReport], own: 
     let repository = restoring.setup.repository();
     let Some(catalog) = own.catalog.as_ref().filter(|catalog| !catalog.backups.is_empty()) else {
         let text = sentence!("{repository} has no backup of a database named {name}", repository, name);
-        return vec![error(text, sentence!("Check the repository. The database needs the name that it had before."))];
+        return vec![error(
+            text,
+            sentence!("Check the repository. The database must have the same name as when it was backed up."),
+        )];
     };
     let mut findings: Vec<Finding> = of_target(restoring, catalog, own.now).into_iter().collect();
     findings.extend(of_gaps(restoring, catalog));
     if catalog.version != own.version {
         findings.push(error(
-            sentence!("The backups are of PostgreSQL {version}", version = catalog.version),
-            sentence!("Add the database on nodes with that version."),
+            sentence!("The backups were made with PostgreSQL {version}", version = catalog.version),
+            sentence!("Create the database on nodes where that PostgreSQL version is installed."),
         ));
     }
     let needed = catalog.backups.last().map_or(0, |backup| backup.size_bytes).saturating_add(RESERVE_BYTES);
@@ -328,20 +361,23 @@ fn of_catalog(restoring: RestoreContext<'_>, reports: &[RepositoryReport], own: 
             size,
             free
         );
-        let remedy = sentence!("Free space there. Without it, the node gets no restored replica.");
+        let remedy = sentence!("Free up disk space on that node. Otherwise, the restored data cannot be copied to it.");
         findings.push(if place == 0 { error(text, remedy) } else { warning(text, remedy) });
     }
     if let Some(rival) = restoring.rival {
         let remedy = sentence!(
-            "For a copy that only reads the repository, add clone=yes. To take it over, stop that cluster, or run there: ccs --rmbackup {name}",
+            "To restore a copy that only reads the repository, add clone=yes. To take over the repository, \
+                 stop the other cluster, or run on it: ccs --rmbackup {name}",
             name
         );
         findings.push(error(still_written(restoring.setup, rival), remedy));
     } else if !restoring.is_test && !restoring.options.is_clone && !restoring.setup.is_repository_of(restoring.database)
     {
         findings.push(warning(
-            sentence!("{name} takes over {repository}, and deletes old backups there", name, repository),
-            sentence!("Make sure that the former database no longer runs. Otherwise add clone=yes."),
+            sentence!("{name} will take over {repository} and delete old backups from it", name, repository),
+            sentence!(
+                "Make sure that the database that made these backups no longer runs. If it still runs, add clone=yes."
+            ),
         ));
     }
     findings
@@ -364,11 +400,13 @@ pub fn review_restore(restoring: RestoreContext<'_>, reports: &[RepositoryReport
         changes.push(sentence!("Restore {name} up to {target} into a new folder on {node}", name, target, node));
         if let Some(stay_s) = options.stay_s {
             changes.push(sentence!(
-                "Keep it readable on a local socket for {time}",
+                "Keep the restored copy available for queries on a local socket for {time}",
                 time = state_text::minutes(stay_s / 60)
             ));
         } else if is_test {
-            changes.push(sentence!("Start a server on it without a network, query it, and delete the folder"));
+            changes.push(sentence!(
+                "Start a server on the restored data without network access, run a test query, and delete the folder"
+            ));
         } else {
             let (found, configured) = of_configuration(restoring, reports);
             findings.extend(found);
@@ -382,8 +420,11 @@ pub fn review_restore(restoring: RestoreContext<'_>, reports: &[RepositoryReport
     }
     for (_, nodes) in grouped(absent.iter().filter(|_| !is_test).map(|node| (node, ()))) {
         findings.push(warning(
-            sentence!("Not in service: {nodes}", nodes),
-            sentence!("Such a node gets a new replica when it returns. Its current data is never promoted."),
+            sentence!("These nodes are not available for the restore: {nodes}", nodes),
+            sentence!(
+                "When such a node returns, a new replica is created on it. Its current data is never used for the \
+                 primary."
+            ),
         ));
     }
     RestoreReview { review: sorted(findings, changes), target: target_us.map(|at_us| Time(at_us / 1000)), periods }

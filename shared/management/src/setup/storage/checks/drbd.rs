@@ -118,7 +118,7 @@ fn check_domain(new: &NewDrbd, conf: &Conf) -> Option<Finding> {
         error(
             Some(node),
             sentence!("{service} can run on {node}, which gets no replica of the data", service, node),
-            sentence!("Give the service a restricted failover domain with only the two nodes."),
+            sentence!("Assign the service to a restricted failover domain that contains only the two DRBD nodes."),
         )
     })
 }
@@ -138,7 +138,7 @@ pub(super) fn check_split_brain(
             sentence!("Check on both nodes: drbdadm status {name}", name),
         ),
         Some(_) if copies.iter().all(|(_, copy)| copy.condition != Condition::Disconnected) => (
-            sentence!("The DRBD resource {name} has no split brain", name),
+            sentence!("The DRBD resource {name} is not in a split-brain state", name),
             sentence!("Check on both nodes: drbdadm status {name}", name),
         ),
         Some((_, copy)) if copy.primary => (

@@ -25,7 +25,7 @@ pub(super) fn check_disk(node: &NodeName, storage: &NodeStorage, id: &str) -> Op
             sentence!("Choose another disk."),
         ),
         Some(disk) if disk.paths > 1 => (
-            sentence!("{node} sees the disk {id} {paths} times", node, id, paths = disk.paths),
+            sentence!("The disk {id} appears as {paths} separate devices on {node}", node, id, paths = disk.paths),
             storage.multipath_advice(node).unwrap_or_else(|| {
                 sentence!("Run on {node}: multipath -a /dev/{name} && multipath", node, name = disk.name)
             }),

@@ -29,7 +29,7 @@ pub fn check_inspections(plan: &Plan, nodes: &[ReceivedInspection]) -> Vec<Findi
             }
             Err(why) => findings.push(error(
                 Some(node),
-                sentence!("The storage of {node} is unknown: {why}", node, why),
+                sentence!("Cannot read the storage configuration of {node}: {why}", node, why),
                 sentence!("Start or update ricci on {node}, then try again.", node),
             )),
         }
@@ -108,8 +108,12 @@ fn check_failover(&NodeInspection { node, subjects, found, .. }: &NodeInspection
     let fencing = found.fencing_untested.then(|| {
         warning(
             Some(node),
-            sentence!("Fencing of {node} is untested: if it does not work, the disk {id} stays blocked", node, id),
-            sentence!("Test it on the page of {node}, or with: fence_node {node}", node),
+            sentence!(
+                "Fencing of {node} is untested: if fencing fails, no other node can take over the disk {id}",
+                node,
+                id
+            ),
+            sentence!("Test fencing on the console's page for {node}, or with: fence_node {node}", node),
         )
     });
     let iscsi = found.iscsi_timeout_s.filter(|seconds| *seconds >= STOP_TIMEOUT_S).map(|seconds| {
@@ -133,7 +137,7 @@ fn check_failover(&NodeInspection { node, subjects, found, .. }: &NodeInspection
     let units = found.units_at_boot.iter().map(|unit| {
         warning(
             Some(node),
-            sentence!("{unit} starts at boot on {node}, where the disk {id} is not mounted yet", unit, node, id),
+            sentence!("{unit} starts when {node} boots, before the disk {id} is mounted", unit, node, id),
             sentence!("Run on {node}: systemctl disable {unit}", node, unit),
         )
     });
@@ -170,8 +174,8 @@ fn check_lvm(
     let mut refuse = |text, remedy| findings.push(error(Some(node), text, remedy));
     if found.filtered {
         refuse(
-            sentence!("A filter of LVM on {node} rejects the disk {id}", node, id),
-            sentence!("Accept the disk in filter and global_filter of /etc/lvm/lvm.conf."),
+            sentence!("An LVM filter on {node} rejects the disk {id}", node, id),
+            sentence!("Change filter and global_filter in /etc/lvm/lvm.conf so that they accept the disk."),
         );
     }
     if let Some(other) = before.first().filter(|other| other.found.sector_bytes != found.sector_bytes) {
@@ -252,9 +256,9 @@ mod tests {
             (|f| f.marked_mounted = Some("/dev/sda1".into()), Error, "0x6001 is mounted on another machine"),
             (|f| f.fencing_untested = true, Warning, "Fencing of node2 is untested"),
             (|f| f.iscsi_timeout_s = Some(120), Warning, "node2 waits 120 s for the disk 0x6001"),
-            (|f| f.units_at_boot = vec!["nginx.service".into()], Warning, "nginx.service starts at boot on node2"),
+            (|f| f.units_at_boot = vec!["nginx.service".into()], Warning, "nginx.service starts when node2 boots"),
             (|f| f.clock_ms = 47_000, Warning, "The clocks of node2 and node1 differ by 3 s"),
-            (|f| f.filtered = true, Error, "A filter of LVM on node2 rejects the disk 0x6001"),
+            (|f| f.filtered = true, Error, "An LVM filter on node2 rejects the disk 0x6001"),
             (|f| f.sector_bytes = 4096, Error, "sectors of 512 bytes on node1 and 4096 bytes on node2"),
             (|f| f.system_id = Some(String::new()), Error, "node2 has no LVM system ID"),
             (|f| f.system_id = Some("node1".into()), Error, "node2 and node1 have the same LVM system ID"),

@@ -10,7 +10,7 @@ pub(super) fn check_portal(node: &NodeName, storage: &NodeStorage, portal: &str,
     let mut sessions = storage.sessions.iter().filter(|session| session.target == target);
     let other = &sessions.find(|session| session.is_at(portal) == Some(false))?.portal;
     let text = sentence!(
-        "{node} is logged in to {target} through {other}, and a second portal needs multipath",
+        "{node} is already logged in to {target} through {other}; using a second portal requires multipath",
         node,
         target,
         other

@@ -37,7 +37,7 @@ pub fn check(plan: &Plan, nodes: &[NodeFacts], conf: &Conf) -> Vec<Finding> {
         if let Err(why) = storage {
             let finding = error(
                 Some(node),
-                sentence!("The storage of {node} is unknown: {why}", node, why),
+                sentence!("Cannot read the storage configuration of {node}: {why}", node, why),
                 sentence!("Start or update ricci on {node}, then try again.", node),
             );
             // These plans concern one or two nodes, and their own checks report it if those are missing.
@@ -137,7 +137,7 @@ fn missing_module(node: &NodeName, storage: &NodeStorage, module: &str) -> Optio
         error(
             Some(node),
             sentence!("The kernel of {node} has no module {module}", node, module),
-            sentence!("Install and boot a kernel that has it. Cloud kernels often do not."),
+            sentence!("Install and boot a kernel that includes this module. Cloud kernels often do not include it."),
         )
     })
 }
@@ -168,7 +168,8 @@ fn check_initiator(node: &NodeName, storage: &NodeStorage, before: &StorageByNod
             Some(node),
             sentence!("{node} has the same iSCSI initiator name as {other}", node, other),
             sentence!(
-                "Log out of all targets on {node} with: iscsiadm -m node -u. It then gets a name of its own.",
+                "Log out of all targets on {node} with: iscsiadm -m node -u. The node is then given a unique \
+                     initiator name.",
                 node
             ),
         )

@@ -88,9 +88,9 @@ fn each_condition_on_a_node_has_a_finding() {
     let table: [(Damage, &str); 10] = [
         (|s| s.hostname = "localhost".into(), "The host name of node2 is not unique: localhost"),
         (|s| s.disks.clear(), "node2 does not see the disk 0x6001"),
-        (|s| s.disks[0].size_bytes = 1 << 29, "The disk 0x6001 has 1024 MB on node1 and 512 MB on node2"),
+        (|s| s.disks[0].size_bytes = 1 << 29, "The size of the disk 0x6001 is 1024 MB on node1, but 512 MB on node2"),
         (|s| s.disks[0].users = vec!["/mnt".into()], "The disk 0x6001 is in use on node2: /mnt"),
-        (|s| s.disks[0].paths = 2, "node2 sees the disk 0x6001 2 times"),
+        (|s| s.disks[0].paths = 2, "The disk 0x6001 appears as 2 separate devices on node2"),
         (|s| s.disks[0].content = vec!["xfs".into()], "The disk 0x6001 contains data: xfs"),
         (|s| s.groups = vec![group(false)], "node2 already has a volume group named web"),
         (|s| s.fstab = vec!["/srv/web".into()], "/srv/web is in /etc/fstab of node2"),
@@ -369,7 +369,7 @@ fn split_brain_discards_only_an_unused_copy_after_confirmation() {
     of(&mut nodes, 1).drbd = copy("db", Condition::Alone, false);
     assert_eq!(texts(&plan, &nodes), ["The DRBD resource db must be running on node2 and on one other node"]);
     of(&mut nodes, 0).drbd = copy("db", Condition::Alone, true);
-    assert_eq!(texts(&plan, &nodes), ["The DRBD resource db has no split brain"]);
+    assert_eq!(texts(&plan, &nodes), ["The DRBD resource db is not in a split-brain state"]);
     of(&mut nodes, 0).drbd = copy("db", Condition::Disconnected, true);
     assert_eq!(texts(&resolve("node1", "node1"), &nodes), ["node1 is using the DRBD resource db"]);
     assert_eq!(texts(&resolve("node2", "node1"), &nodes), ["All changes to db on node2 since the split will be lost"]);

@@ -71,13 +71,20 @@ fn check_size(id: &str, wanted_mb: Option<u64>, known: &StorageByNode<'_>) -> Op
         let here = size_text(here);
         return Some(error(
             Some(node),
-            sentence!("The disk {id} has {size} on {other} and {here} on {node}", id, size, other, here, node),
+            sentence!(
+                "The size of the disk {id} is {size} on {other}, but {here} on {node}",
+                id,
+                size,
+                other,
+                here,
+                node
+            ),
             sentence!("Make sure that both nodes are connected to the same disk."),
         ));
     }
     wanted_mb.is_some_and(|mb| mb == 0 || mb.saturating_mul(1 << 20) > bytes).then(|| {
-        let remedy = sentence!("Enter a smaller size, or none for the whole disk.");
-        error(None, sentence!("The disk {id} has {size}", id, size), remedy)
+        let remedy = sentence!("Enter a smaller size, or leave the size empty to use the whole disk.");
+        error(None, sentence!("The size of the disk {id} is {size}", id, size), remedy)
     })
 }
 
@@ -105,8 +112,8 @@ fn check_links(conf: &Conf) -> Option<Finding> {
     conf.nodes.iter().any(|node| node.altname.is_some()).then(|| {
         warning(
             None,
-            sentence!("GFS2 uses only the first cluster link: if that link fails, it blocks on all nodes"),
-            sentence!("Put the first link on a bond of two interfaces."),
+            sentence!("GFS2 uses only the first cluster link: if that link fails, the file system hangs on all nodes"),
+            sentence!("Use a bond of two network interfaces for the first link."),
         )
     })
 }
@@ -195,8 +202,8 @@ pub(super) fn compare(group: &str, known: &StorageByNode<'_>) -> Vec<Finding> {
             Some(node),
             sentence!("{node} does not see the volume group {group}", node, group),
             sentence!(
-                "Compare on all nodes: pvs --foreign. If /etc/lvm/devices/system.devices exists, add the disk with: \
-                 lvmdevices --adddev"
+                "Compare the output of pvs --foreign on all nodes. If /etc/lvm/devices/system.devices exists, \
+                     add the disk with: lvmdevices --adddev"
             ),
         )
     };

@@ -55,7 +55,9 @@ impl Resource {
             Condition::InSync => sentence!("Both nodes have the same data."),
             Condition::Sending => sentence!("Sending changes to the other node: {size} left.", size),
             Condition::Receiving => sentence!("Receiving changes from the other node: {size} left.", size),
-            Condition::Alone => sentence!("The other node or its disk is unavailable. It is {size} behind.", size),
+            Condition::Alone => {
+                sentence!("The other node or its disk is unavailable. Its replica is missing {size} of changes.", size)
+            }
             Condition::Outdated => sentence!("The data may be outdated. The service cannot start on this node."),
             Condition::Disconnected => {
                 sentence!("Disconnected, usually after a split brain. {size} changed on this node.", size)
@@ -177,7 +179,10 @@ mod tests {
     fn resource_has_the_devices_and_the_backlog_of_this_host() {
         let resource = with_state("cs:WFConnection ro:Primary/Unknown ds:UpToDate/Outdated");
         assert_eq!((&resource.minors[..], resource.port, resource.primary), (&[1][..], Some(7789), true));
-        assert_eq!(resource.describe().text(), "The other node or its disk is unavailable. It is 3 MB behind.");
+        assert_eq!(
+            resource.describe().text(),
+            "The other node or its disk is unavailable. Its replica is missing 3 MB of changes."
+        );
         assert_eq!(read(DUMP, "", "node3").unwrap(), []);
     }
 }

@@ -21,8 +21,13 @@ fn check_instances(ctx: &mut Context<'_>) {
             let text = sentence!("__instance of {name} is not a valid file name", name);
             ctx.error("name-invalid", place, text, "use letters, digits, \"-\", \"_\" and \".\"");
         } else if other.as_str().split('#').next() != name.as_str().split('#').next() {
-            let text = sentence!("{name} and {other} have the same instance {instance}", name, other, instance);
-            ctx.error("instance-duplicate", place, text, "change or remove one __instance");
+            let text = sentence!("{name} and {other} use the same instance name, {instance}", name, other, instance);
+            ctx.error(
+                "instance-duplicate",
+                place,
+                text,
+                "change or remove the __instance attribute of one of the two resources",
+            );
         }
     }
 }

@@ -141,7 +141,10 @@ fn fault(name: &str, value: &str) -> Option<Sentence> {
                 !address.is_loopback() && !address.is_unspecified() && !address.is_multicast(),
                 sentence!("enter the address that clients use"),
             ),
-            None => (false, sentence!("use addresses, not names: name servers can fail together with the network")),
+            None => (
+                false,
+                sentence!("use IP addresses, not host names, because DNS may be unavailable when the network fails"),
+            ),
         },
         "port" => (value != "0", hint_of(values)),
         "interval" | "timeout" | "recover_after" => (

@@ -28,11 +28,17 @@ fn check_copies(ctx: &mut Context<'_>) {
         let unread = ctx.text(element, "copies").filter(|value| !service.copies && !value.eq_ignore_ascii_case("one"));
         if let Some(value) = unread {
             let text = sentence!("copies=\"{value}\" is not possible for {name}", value, name);
-            ctx.error("copies-invalid", place("copies"), text, sentence!("use one, or all for a service"));
+            ctx.error(
+                "copies-invalid",
+                place("copies"),
+                text,
+                sentence!("use copies=\"one\"; a service can also use copies=\"all\""),
+            );
         }
         if service.copies && service.exclusive > 0 {
             let attribute = "exclusive";
-            let text = sentence!("{name} runs on every node and cannot have {attribute}", name, attribute);
+            let text =
+                sentence!("{name} runs on every node, so it cannot use the attribute {attribute}", name, attribute);
             ctx.error("copies-invalid", place(attribute), text, sentence!("remove copies or {attribute}", attribute));
         }
     }
@@ -47,7 +53,8 @@ fn check_resources(ctx: &mut Context<'_>) {
         let service = &located.service;
         let text =
             sentence!("{name} cannot run on several nodes at once, but {service} runs on every node", name, service);
-        let hint = sentence!("move it to another service with needs=\"{service}\"", service);
+        let hint =
+            sentence!("move the resource to a separate service, and set needs=\"{service}\" on that service", service);
         ctx.error("copies-invalid", ctx.document.place(located.element), text, hint);
     }
 }
@@ -72,7 +79,7 @@ fn check_needs(ctx: &mut Context<'_>) {
         let is_database = |needed: &&ServiceName| conf.services_with_database().contains(*needed);
         for needed in service.needs.iter().filter(is_database).filter(|_| service.copies) {
             let text = sentence!(
-                "{name} runs on every node, so needs cannot refer to the database {needed}",
+                "{name} runs on every node, so its needs attribute cannot list the database {needed}",
                 name = service.name,
                 needed
             );
@@ -107,7 +114,7 @@ mod tests {
             ("<vm name='a' copies='all'/>", "copies=\"all\" is not possible for vm:a"),
             (
                 "<service name='a' copies='all' exclusive='1'/>",
-                "service:a runs on every node and cannot have exclusive",
+                "service:a runs on every node, so it cannot use the attribute exclusive",
             ),
             ("<service name='a' copies='all' needs='a'/>", "service:a depends on itself"),
             ("<service name='a' copies='all'><ip address='10.0.0.1'/></service>", "ip:10.0.0.1 cannot run on several"),

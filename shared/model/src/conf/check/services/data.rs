@@ -47,7 +47,7 @@ impl Mount {
         match &self.folder {
             Some(name) => {
                 sentence!(
-                    "the files of {service} stay in the folder {name}, and are no longer at {path}",
+                    "the files of {service} stay in the folder {name}, but will no longer be available at {path}",
                     service,
                     name,
                     path
@@ -55,7 +55,12 @@ impl Mount {
             }
             None => {
                 let device = &self.device;
-                sentence!("the files of {service} stay on {device}, and are no longer at {path}", service, device, path)
+                sentence!(
+                    "the files of {service} stay on {device}, but will no longer be available at {path}",
+                    service,
+                    device,
+                    path
+                )
             }
         }
     }
@@ -109,7 +114,8 @@ pub fn check_data(old: &LoadedConf, new: &LoadedConf) -> Vec<Finding> {
         if let Some(left) = successor.and_then(|it| leaves_store(service, it)) {
             let text = sentence!("The volumes of {name} are in {path}", name = left.project, path = left.data_folder());
             let hint = sentence!(
-                "keep the attribute store. If you have moved them yourself, set data_generation=\"{number}\" in the service",
+                "keep the store attribute. If you have already moved the volumes yourself, set \
+                     data_generation=\"{number}\" in the service",
                 number = active.saturating_add(1)
             );
             report("store-dropped", Severity::Error, text, hint);
@@ -117,13 +123,17 @@ pub fn check_data(old: &LoadedConf, new: &LoadedConf) -> Vec<Finding> {
         let had = mounts(service);
         let has = successor.map(mounts).unwrap_or_default();
         let hint = sentence!(
-            "move them with ccs --addfolder or --rmfolder. If you have moved them yourself, set data_generation=\"{number}\" in the service",
+            "move the files with ccs --addfolder or --rmfolder. If you have already moved them yourself, set \
+                 data_generation=\"{number}\" in the service",
             number = active.saturating_add(1)
         );
         let switches = offered < active && had.symmetric_difference(&has).any(|mount| mount.folder.is_some());
         if switches || (leaves_node && had.iter().all(|mount| mount.folder.is_none())) {
             let name = service.name.bare();
-            let text = sentence!("the files of {name} were moved after this version of the configuration", name);
+            let text = sentence!(
+                "the files of {name} have been moved since this version of the configuration was saved",
+                name
+            );
             report(if switches { OLDER_DATA } else { "data-on-other-node" }, Severity::Error, text, hint);
             continue;
         }

@@ -38,7 +38,8 @@ fn check_elements(ctx: &mut Context<'_>) {
             if !is_in_place {
                 let text = sentence!("<{name}> cannot be inside <{parent}>", name, parent = document.name(parent));
                 let hint = sentence!(
-                    "put <database> directly under a <service> in <rm>, and only <setting> and <access> into it"
+                    "put <database> directly under a <service> in <rm>; it can contain only <setting> and \
+                         <access>"
                 );
                 ctx.error(RULE, document.place(element), text, hint);
             } else if name == ELEMENT && document.child(parent, ELEMENT) != Some(element) {
@@ -94,8 +95,13 @@ fn fault(name: &str, value: &str, is_redis: bool) -> Option<Sentence> {
             sentence!("Redis and Valkey replicate only asynchronously; use async"),
         ),
         "mode" => (ReplicationMode::parse(value).is_some(), hint_of(values)),
-        backups::RESTORED => (value.parse::<u64>().is_ok(), sentence!("use the value that the restore has set")),
-        DATA_ID => (value.parse::<u64>().is_ok(), sentence!("remove it; the cluster sets it")),
+        backups::RESTORED => (
+            value.parse::<u64>().is_ok(),
+            sentence!("keep the value that the cluster set when the database was restored"),
+        ),
+        DATA_ID => {
+            (value.parse::<u64>().is_ok(), sentence!("remove this attribute; the cluster sets it automatically"))
+        }
         "port" => (value != "0", hint_of(values)),
         "clients" if is_redis => {
             (false, sentence!("Redis and Valkey cannot limit the networks of clients; use a firewall instead"))
@@ -119,11 +125,11 @@ fn check_settings(ctx: &mut Context<'_>, database: ElementId) {
         let name = ctx.text(setting, "name").unwrap_or_default();
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.');
         let hint = if name.is_empty() || !name.chars().all(is_plain) {
-            sentence!("enter the name as in the manual of the server, such as work_mem")
+            sentence!("enter the setting's name as it appears in the database server's manual, such as work_mem")
         } else if ctx.text(setting, "value").is_some_and(|value| value.chars().any(char::is_control)) {
             sentence!("remove the line break")
         } else if !names.insert(name.to_ascii_lowercase()) {
-            sentence!("it is set twice; remove one")
+            sentence!("the setting appears twice; remove one of the two")
         } else {
             continue;
         };
@@ -173,9 +179,15 @@ pub(in crate::conf) fn check_restores(old: &Conf, new: &LoadedConf) -> Vec<Findi
         let number = earlier.restored();
         let mut databases = conf.services.iter().filter_map(|service| service.database.as_deref());
         databases.find(|it| it.name == *name && it.restored() < number && conf.version >= old.version)?;
-        let text = sentence!("the database {name} was restored after this version of the configuration", name);
-        let hint =
-            sentence!("keep restored=\"{number}\" in its element; only another restore undoes a restore", number);
+        let text = sentence!(
+            "the database {name} has been restored from a backup since this version of the configuration was saved",
+            name
+        );
+        let hint = sentence!(
+            "keep restored=\"{number}\" in the <database> element; a restore can be undone only by another \
+                 restore",
+            number
+        );
         Some(Finding::new(RULE, Severity::Error, new.document.place(root), text, hint))
     };
     old.services.iter().filter_map(|service| service.database.as_deref()).filter_map(undone).collect()
@@ -199,13 +211,17 @@ fn conflict(conf: &Conf, service: &Service) -> Option<(Sentence, Sentence)> {
     let name = &service.name;
     let database = service.database.as_ref()?;
     if service.copies {
-        let text = sentence!("{name} runs on every node and cannot have {attribute}", name, attribute = ELEMENT);
+        let text = sentence!(
+            "{name} runs on every node, so it cannot use the attribute {attribute}",
+            name,
+            attribute = ELEMENT
+        );
         return Some((text, sentence!("remove copies or {attribute}", attribute = ELEMENT)));
     }
     // A restarted daemon recognizes a running service by its resources.
     if service.tree.is_empty() {
-        let text = sentence!("{name} has a database, but no address", name);
-        return Some((text, sentence!("add the IP address that clients use to the service")));
+        let text = sentence!("{name} contains a database, but no IP address for clients to connect to", name);
+        return Some((text, sentence!("add a floating IP address to the service, for clients to connect to")));
     }
     let shares_node =
         |other: &Service| conf.copy_nodes(other).any(|it| conf.copy_nodes(service).any(|own| own.id == it.id));

@@ -60,7 +60,11 @@ fn check_domain_nodes(ctx: &mut Context<'_>) {
                 && !nodes.contains(name)
             {
                 let text = sentence!("node {name} does not exist", name);
-                let hint = ctx.suggest("add the node to the cluster or remove it here", name, nodes.iter().copied());
+                let hint = ctx.suggest(
+                    "add the node to the cluster, or remove it from this failover domain",
+                    name,
+                    nodes.iter().copied(),
+                );
                 ctx.error("unknown-reference", ctx.document.attribute_place(*member, "name"), text, hint);
             }
         }
@@ -72,7 +76,7 @@ fn check_domain_nodes(ctx: &mut Context<'_>) {
             let text = sentence!("restricted failover domain {name} has no nodes: its services cannot run", name);
             ctx.error("domain-empty", ctx.document.place(domain), text, "add nodes or remove restricted=\"1\"");
         } else {
-            let text = sentence!("failover domain {name} has no nodes and no effect", name);
+            let text = sentence!("failover domain {name} has no nodes, so it has no effect", name);
             ctx.warning("domain-empty", ctx.document.place(domain), text, "add nodes or remove the domain");
         }
     }
@@ -117,12 +121,12 @@ fn check_instances(ctx: &mut Context<'_>) {
         let mut others = users.filter(|other| other.name != service.name && other.instance() == service.instance());
         if let Some(other) = others.next() {
             let text = sentence!(
-                "{name} and {other} have the same instance {instance}",
+                "{name} and {other} use the same instance name, {instance}",
                 name,
                 other = other.name.bare(),
                 instance
             );
-            let hint = sentence!("give the newer service another name, or another value for instance");
+            let hint = sentence!("rename the newer service, or change its instance attribute");
             ctx.error("instance-duplicate", ctx.document.attribute_place(element, "instance"), text, hint);
         }
     }
@@ -245,8 +249,12 @@ fn check_services_run_something(ctx: &mut Context<'_>) {
 
 /// Service attributes that are no longer needed, with the reason.
 const WITHOUT_EFFECT: [(&str, &str); 2] = [
-    ("nfslock", "exports release their locks when they stop; an nfsserver resource moves client locks along"),
-    ("nfs_client_cache", "export checks query the kernel directly and need no caching"),
+    (
+        "nfslock",
+        "NFS exports release their locks when they stop, and an nfsserver resource moves the clients' locks to \
+         the new node",
+    ),
+    ("nfs_client_cache", "the status checks of NFS exports query the kernel directly, so no cache is needed"),
 ];
 
 fn check_service_attributes_without_effect(ctx: &mut Context<'_>) {

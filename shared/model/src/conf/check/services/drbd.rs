@@ -41,8 +41,11 @@ fn check_devices(ctx: &mut Context<'_>) {
             }
             // An init script or another agent can make the node the primary.
             None if parent.is_none() && device.starts_with(DEVICES) => {
-                let text =
-                    sentence!("{name} is on DRBD, but nothing makes its node the primary before it is mounted", name);
+                let text = sentence!(
+                    "{name} is on a DRBD device, but no resource makes the node the DRBD primary before the \
+                         file system is mounted",
+                    name
+                );
                 ctx.warning("drbd-device", place, text, "move it into a <drbd> resource");
             }
             None => {}

@@ -26,11 +26,15 @@ fn check_overlap(ctx: &mut Context<'_>) {
             ctx.warning("overlap-ignored", place, text, "remove __overlap");
         } else if let Some(parent) = parent.filter(|parent| !parent.isolation.overlaps || !can_overlap(parent)) {
             let text = sentence!(
-                "{name} needs {parent}, which moves last; __overlap has no effect",
+                "__overlap has no effect on {name}, because it depends on {parent}, which cannot start early \
+                     on the new node",
                 name,
                 parent = parent.name
             );
-            let hint = sentence!("move it next to {parent}, or remove __overlap", parent = parent.name);
+            let hint = sentence!(
+                "move the resource out of {parent} to the same level, or remove __overlap",
+                parent = parent.name
+            );
             ctx.warning("overlap-ignored", place, text, hint);
         }
     }
@@ -52,7 +56,8 @@ fn check_always_ready(ctx: &mut Context<'_>) {
         let Some(service) = conf.service(&located.service) else { continue };
         if let Some(parent) = parent.filter(|parent| parent.isolation.overlaps && !parent.isolation.always_ready) {
             let text = sentence!(
-                "{name} cannot be kept running on all nodes, because it needs {parent}, which is not",
+                "{name} cannot be kept running on all nodes, because it depends on {parent}, which does not \
+                     run on all nodes",
                 name,
                 parent = parent.name
             );
@@ -64,18 +69,25 @@ fn check_always_ready(ctx: &mut Context<'_>) {
             );
         } else if !shares_nodes(conf, service) {
             let text = sentence!(
-                "{name} cannot be kept running on all nodes, because {service} cannot share a node with every service",
+                "{name} cannot be kept running on all nodes, because {service} is exclusive or conflicts with \
+                     another service",
                 name,
                 service = service.name
             );
             ctx.warning("always-ignored", place, text, "set __overlap to move");
         } else if is_only_ready(service) && !service.copies {
             let text = sentence!(
-                "{name} cannot be kept running on all nodes, because {service} has no resource that moves",
+                "{name} cannot be kept running on all nodes, because {service} would have no resource left to \
+                     move in a failover",
                 name,
                 service = service.name
             );
-            ctx.warning("always-ignored", place, text, "add the address, or set __overlap to move");
+            ctx.warning(
+                "always-ignored",
+                place,
+                text,
+                "add a floating IP address to the service, or set __overlap to move",
+            );
         }
     }
 }
@@ -97,10 +109,16 @@ mod tests {
         let (address, web) = ("<ip address='10.0.0.1'/>", "<script name='web' file='/w' __overlap='always'/>");
         assert_eq!(texts("", &format!("{address}{web}")), Vec::<String>::new());
         let exclusive = texts("exclusive='1'", &format!("{address}{web}"));
-        assert!(exclusive[0].ends_with("because service:web cannot share a node with every service"), "{exclusive:?}");
+        assert!(
+            exclusive[0].ends_with("because service:web is exclusive or conflicts with another service"),
+            "{exclusive:?}"
+        );
         let alone = texts("", web);
-        assert!(alone[0].ends_with("because service:web has no resource that moves"), "{alone:?}");
+        assert!(
+            alone[0].ends_with("because service:web would have no resource left to move in a failover"),
+            "{alone:?}"
+        );
         let inside = texts("", &format!("{address}<script name='a' file='/a' __overlap='move'>{web}</script>"));
-        assert!(inside[0].contains("because it needs"), "{inside:?}");
+        assert!(inside[0].contains("because it depends on"), "{inside:?}");
     }
 }

@@ -65,7 +65,7 @@ fn check_conditions(ctx: &mut Context<'_>) {
                         sentence!("remove some of them"),
                     ),
                     (None, None) | (Some(_), Some(_)) => (
-                        sentence!("<{kind}> needs either equals or at_least", kind),
+                        sentence!("<{kind}> must have exactly one of the attributes equals and at_least", kind),
                         sentence!("set exactly one of them"),
                     ),
                     (None, Some(text)) if condition.at_least.is_none() => (
@@ -106,7 +106,8 @@ fn check_services(ctx: &mut Context<'_>) {
         } else if let Some(node) = unfenced.filter(|_| fences) {
             let text =
                 sentence!("{name} has recovery=\"fence\", but {node} has no fence method", name, node = node.name);
-            let hint = sentence!("add a fence method; until then, the service relocates from that node");
+            let hint =
+                sentence!("add a fence method; until you do, the service is relocated when it fails on that node");
             ctx.warning("recovery-unfenced", document.attribute_place(element, "recovery"), text, hint);
         }
     }
@@ -144,8 +145,11 @@ fn check_loops(ctx: &mut Context<'_>) {
     let loops = in_loops(conf, true);
     for (element, service) in located(ctx) {
         if loops.contains(&service.name) && service.rules.after.iter().any(|other| loops.contains(other)) {
-            let text = sentence!("{name} starts after a service that waits for it", name = service.name);
-            let hint = sentence!("remove one service from after or depend to break the loop");
+            let text = sentence!(
+                "{name} is set to start after another service, which in turn waits for it",
+                name = service.name
+            );
+            let hint = sentence!("remove one service from the after or depend attribute to break the loop");
             ctx.error("dependency-circle", ctx.document.attribute_place(element, "after"), text, hint);
         }
     }
@@ -159,7 +163,8 @@ fn check_lists(ctx: &mut Context<'_>) {
             let place = || document.attribute_place(element, "services");
             report_unknown(ctx, conf, &rule.services, place);
             if !(2..=SERVICES_MAX).contains(&rule.services.len()) {
-                let text = sentence!("<{kind}> needs from 2 to {max} different services", kind, max = SERVICES_MAX);
+                let text =
+                    sentence!("<{kind}> must list between 2 and {max} different services", kind, max = SERVICES_MAX);
                 ctx.error("rule-invalid", place(), text, sentence!("correct the list or remove the rule"));
             } else if kind == APART {
                 check_apart(ctx, conf, element, &rule);
@@ -176,15 +181,24 @@ fn check_apart(ctx: &mut Context<'_>, conf: &Conf, element: ElementId, rule: &Ap
         conf.partners(first).find(|second| names.contains(&second.name)).map(|second| (first, &second.name))
     });
     if let Some((first, second)) = joined {
-        let text = sentence!("{first} and {second} cannot run both together and apart", first, second);
+        let text = sentence!(
+            "one rule requires {first} and {second} to run on the same node, and another on different nodes",
+            first,
+            second
+        );
         return ctx.error("rules-contradict", place(), text, sentence!("remove one of the two rules"));
     }
     let is_overruled = |pair: &&[ServiceName]| {
         pair.iter().all(|name| conf.service(name).is_some()) && conf.precedence(&pair[0]) > conf.precedence(&pair[1])
     };
     if let Some([first, second]) = rule.services.windows(2).find(is_overruled) {
-        let text = sentence!("{first} gives way to {second}, because other rules put {second} first", first, second);
-        ctx.warning("rules-contradict", place(), text, sentence!("change the order of the names"));
+        let text = sentence!(
+            "{second} takes precedence over {first} despite the order in this rule, because other rules list \
+             {second} first",
+            first,
+            second
+        );
+        ctx.warning("rules-contradict", place(), text, sentence!("change the order of the services in the rule"));
     }
 }
 
@@ -199,7 +213,10 @@ fn check_together(ctx: &mut Context<'_>) {
             } else if service.exclusive > 0 {
                 (sentence!("{name} is exclusive and cannot share a node", name), sentence!("remove it from the rule"))
             } else if service.database.is_some() {
-                let text = sentence!("{name} has a replicated database and cannot follow other services", name);
+                let text = sentence!(
+                    "{name} contains a replicated database, so it cannot move together with other services",
+                    name
+                );
                 (text, sentence!("add the resources of the other services to {name}", name))
             } else {
                 continue;
@@ -256,14 +273,19 @@ fn check_nodes_suffice(ctx: &mut Context<'_>) {
     };
     let document = ctx.document;
     let homes = EligibleNodes::of(conf);
-    let hint = || sentence!("compare the failover domain, require, memory and cpus with the nodes");
+    let hint = || {
+        sentence!(
+            "check that at least one node satisfies the service's failover domain, <require> rules, memory and cpus"
+        )
+    };
     for (element, service) in located(ctx).into_iter().filter(|(_, service)| !service.rules.is_empty()) {
         let name = &service.name;
         if homes.has_none(&[service]) {
             ctx.warning("rule-unmet", document.place(element), sentence!("no node can run {name}", name), hint());
         }
         for unmet in service.rules.prefer.iter().filter(|it| !conf.nodes.iter().any(|node| homes.may_meet(node, it))) {
-            let text = sentence!("{name} prefers {condition}, which no node has", name, condition = unmet.text());
+            let text =
+                sentence!("{name} prefers nodes with {condition}, but no node matches", name, condition = unmet.text());
             ctx.warning("rule-unmet", document.place(element), text, sentence!("set the attribute on a node"));
         }
     }
@@ -276,12 +298,15 @@ fn check_nodes_suffice(ctx: &mut Context<'_>) {
                 let text = sentence!("no node can run all of {services}", services);
                 ctx.warning("rules-contradict", document.place(element), text, hint());
             } else if kind == APART && rule.always && count < all.len() {
-                let text = sentence!("there are too few suitable nodes to run all of {services} apart", services);
+                let text = sentence!(
+                    "there are not enough suitable nodes to run each of {services} on a different node",
+                    services
+                );
                 ctx.warning(
                     "rules-contradict",
                     document.place(element),
                     text,
-                    sentence!("add a node, or remove always"),
+                    sentence!("add a node, or remove the always attribute from the rule"),
                 );
             }
         }
@@ -321,7 +346,7 @@ mod tests {
     #[test]
     fn invalid_and_contradicting_rules_are_reported() {
         for (more, expected) in [
-            ("<apart services='a a'/>", "Error: <apart> needs from 2 to 64 different services"),
+            ("<apart services='a a'/>", "Error: <apart> must list between 2 and 64 different services"),
             ("<apart services='a g'/>", "Error: service:g does not exist"),
             ("<service name='d' after='x'/>", "Error: service:x does not exist"),
             ("<service name='d' depend='a x'/>", "Error: service:x does not exist"),
@@ -329,15 +354,21 @@ mod tests {
             ("<service name='d'><require attribute='site'/></service>", "Error: <require> needs either"),
             ("<service name='d'><require equals='x'/></service>", "Error: <require> has no attribute attribute"),
             ("<service name='d'><require attribute='x' at_least='y'/></service>", "Error: at_least=\"y\" is not"),
-            ("<apart services='a b'/><together services='b a'/>", "Error: service:a and service:b cannot run both"),
+            (
+                "<apart services='a b'/><together services='b a'/>",
+                "Error: one rule requires service:a and service:b to run",
+            ),
             ("<together services='a b'/><together services='b c'/>", "Error: service:b is in more than one"),
             ("<service name='d' exclusive='1'/><together services='a d'/>", "Error: service:d is exclusive"),
             ("<service name='d' copies='all'/><apart services='a d'/>", "Error: service:d runs on every node"),
             ("<service name='d' after='e'/><service name='e' depend='a d'/>", "Error: service:d starts after"),
             ("<service name='d' depend='a d'/>", "Error: service:d depends on itself"),
-            ("<apart services='a b'/><apart services='b a'/>", "Warning: service:b gives way to service:a"),
-            ("<service name='d' depend='a'/><apart services='d a'/>", "Warning: service:d gives way to service:a"),
-            ("<apart services='a b c' always='1'/>", "Warning: there are too few suitable nodes"),
+            ("<apart services='a b'/><apart services='b a'/>", "Warning: service:a takes precedence over service:b"),
+            (
+                "<service name='d' depend='a'/><apart services='d a'/>",
+                "Warning: service:a takes precedence over service:d",
+            ),
+            ("<apart services='a b c' always='1'/>", "Warning: there are not enough suitable nodes"),
             ("<service name='d' memory='3G'/><together services='d vm:g'/>", "Warning: no node can run all of"),
             ("<service name='d' memory='9G'/>", "Warning: no node can run service:d"),
             ("<service name='d'><prefer attribute='gpus' at_least='3'/></service>", "Warning: service:d prefers"),

@@ -22,7 +22,11 @@ fn check_replicated(ctx: &mut Context<'_>) {
         let service = &owner.name;
         let place = |attribute| document.attribute_place(located.element, attribute);
         if promotes_all(resource) && !owner.copies {
-            let text = sentence!("{name} has several primaries, but {service} has one owner", name, service);
+            let text = sentence!(
+                "{name} is set to have several primaries, but {service} runs on only one node at a time",
+                name,
+                service
+            );
             ctx.error("replicated-invalid", place("primaries"), text, "set copies=\"all\" for the service");
         } else if owner.copies && !promotes_all(resource) {
             let text = sentence!("{name} has one primary, but {service} runs on every node", name, service);
@@ -33,15 +37,20 @@ fn check_replicated(ctx: &mut Context<'_>) {
             ctx.warning("overlap-ignored", place("__overlap"), text, "remove __overlap");
         }
         if owner.database.is_some() {
-            let text =
-                sentence!("{service} has a database and {name}, which could need different primaries", service, name);
+            let text = sentence!(
+                "{service} contains both a database and {name}, whose primaries might have to run on \
+                     different nodes",
+                service,
+                name
+            );
             ctx.error("replicated-invalid", place("name"), text, "move one of them to another service");
         }
         let instance = instance(resource);
         let longest = AttributeChange { scope: Scope::Cluster, name: ban_name(instance), value: None };
         let named_by = if resource.attributes.contains_key(INSTANCE) { INSTANCE } else { "name" };
         if longest.check().is_err() || instance.contains(':') {
-            let text = sentence!("the agent cannot use {name} in the names of its attributes", name);
+            let text =
+                sentence!("the name {name} cannot be used, because the agent builds attribute names from it", name);
             ctx.error("name-invalid", place(named_by), text, "use letters, digits, \"-\", \"_\" and \".\"");
         } else if let Some(other) = first_users.insert(instance, service) {
             let text = sentence!("{other} already has a promotable resource with the name {instance}", other, instance);
@@ -74,9 +83,15 @@ mod tests {
             assert_eq!(errors(&valid), [""; 0]);
         }
         for (services, error) in [
-            (service("a", "", &all), "replicated:db has several primaries, but service:a has one owner"),
+            (
+                service("a", "", &all),
+                "replicated:db is set to have several primaries, but service:a runs on only one node at a time",
+            ),
             (service("a", "copies='all'", db), "replicated:db has one primary, but service:a runs on every node"),
-            (service("a", "", "name='my db' agent='pgsql'"), "the agent cannot use replicated:my db in the names"),
+            (
+                service("a", "", "name='my db' agent='pgsql'"),
+                "the name replicated:my db cannot be used, because the agent",
+            ),
             (service("a", "", "name='db' agent='ocf:../a:b'"), "agent=\"ocf:../a:b\" of replicated:db is not valid"),
             (
                 service("a", "", db) + &service("b", "", "name='x' agent='redis' __instance='db'"),

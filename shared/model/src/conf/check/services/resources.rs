@@ -224,7 +224,7 @@ fn check_unique_values(ctx: &mut Context<'_>) {
                 );
                 let hint = match (service_around(ctx, *first), service_around(ctx, element)) {
                     (Some(one), Some(other)) if one != other => sentence!(
-                        "the services {one} and {other} cannot both use it; change the value in one of them",
+                        "the services {one} and {other} cannot both use this value; change it in one of them",
                         one,
                         other
                     ),
@@ -425,7 +425,7 @@ fn check_nesting(ctx: &mut Context<'_>) {
                 "nesting-forbidden",
                 ctx.document.place(element),
                 text,
-                "move it next to it, or into the file system",
+                "move the inner element up one level, or into the file system resource",
             );
         }
     }
@@ -538,8 +538,11 @@ fn report_shared_use(ctx: &mut Context<'_>, thing: &FootprintItem, first: &Locat
     };
     let place = ctx.document.place(second.element);
     if thing.is_for_one_node() {
-        let hint =
-            sentence!("use it in one service only; {other} does not start while {service} is enabled", other, service);
+        let hint = sentence!(
+            "use it in only one of the services; as long as {service} is enabled, {other} will not start",
+            other,
+            service
+        );
         ctx.error("shared-by-services", place, text, hint);
     } else {
         let hint = "they cannot run on the same node; use separate configuration files, PID files and directories";
@@ -591,7 +594,7 @@ fn check_foreign_addresses(ctx: &mut Context<'_>) {
                 let line = ctx.document.place(*owner).line;
                 let text =
                     sentence!("address {address} already belongs to another machine (line {line})", address, line);
-                let hint = "use an address that only this service has";
+                let hint = "choose an address that nothing but this service uses";
                 ctx.error("address-taken", ctx.document.place(located.element), text, hint);
             }
         }

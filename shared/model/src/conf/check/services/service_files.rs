@@ -11,7 +11,7 @@ fn check_paths(ctx: &mut Context<'_>) {
     let Some(conf) = &ctx.reading.conf else { return };
     for (element, service) in located(ctx) {
         if let Some(text) = service.files.objection(conf, &service.name) {
-            let hint = sentence!("enter only the settings of this service, such as /etc/nginx");
+            let hint = sentence!("list only this service's own configuration files or folders, such as /etc/nginx");
             ctx.error("files-invalid", ctx.document.attribute_place(element, FILES), text, hint);
         }
     }

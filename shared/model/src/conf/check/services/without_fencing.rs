@@ -27,7 +27,7 @@ fn check_services(ctx: &mut Context<'_>) {
             && let Some(why) = conf.why_fencing_is_required(service)
         {
             let text = sentence!("{name} cannot fail over without fencing: {why}", name, why);
-            let hint = sentence!("change that, or remove require_fencing and give each node a fence method");
+            let hint = sentence!("remove the cause, or remove require_fencing and give each node a fence method");
             ctx.error("fencing-required", place, text, hint);
         }
     }
@@ -44,7 +44,10 @@ fn check_start_alone(ctx: &mut Context<'_>) {
         ctx.warning("value-misread", place, text, sentence!("enter at least 1 second, or a value such as 2m"));
     } else if conf.start_alone_ms().is_none() {
         let text = sentence!("{name} of <{element}> has no effect", name = START_ALONE_AFTER, element = "rm");
-        let hint = sentence!("it applies to two nodes without a witness, and to services with require_fencing=\"0\"");
+        let hint = sentence!(
+            "this attribute applies only to services with require_fencing=\"0\" in a two-node cluster without a \
+             witness"
+        );
         ctx.info("attribute-ignored", place, text, hint);
     }
 }

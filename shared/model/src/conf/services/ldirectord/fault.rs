@@ -117,7 +117,7 @@ impl Problem {
     pub fn text(&self) -> Sentence {
         match self {
             Self::Misplaced { name } => {
-                sentence!("the indentation of {name} is wrong, or an empty line is before it", name)
+                sentence!("{name} is indented incorrectly, or follows an empty line", name)
             }
             Self::CommentInValue { name } => {
                 sentence!("ldirectord reads the comment as a part of the value of {name}", name)
@@ -129,7 +129,7 @@ impl Problem {
                 sentence!("{value} is not a valid value for {name}", value = short(value), name)
             }
             Self::Unknown { name } => sentence!("ldirectord 4.12 does not know the setting {name}", name = short(name)),
-            Self::NotHere { name } => sentence!("{name} is not valid here", name),
+            Self::NotHere { name } => sentence!("the setting {name} is not allowed in this part of the file", name),
             Self::Replaced { name } => sentence!("{name} is no longer supported", name),
             Self::Address { address } => {
                 sentence!("{address} is not the address of a virtual service", address = short(address))
@@ -137,7 +137,9 @@ impl Problem {
             Self::Twice { address } => {
                 sentence!("the virtual service {address} exists twice", address = short(address))
             }
-            Self::Server { value } => sentence!("{value} is not a real server", value = short(value)),
+            Self::Server { value } => {
+                sentence!("{value} is not a valid definition of a real (back-end) server", value = short(value))
+            }
             Self::ServerTwice { address } => {
                 sentence!("the real server {address} is listed twice", address = short(address))
             }
@@ -149,7 +151,8 @@ impl Problem {
     pub fn hint(&self) -> &'static str {
         match self {
             Self::Misplaced { .. } => {
-                "begin virtual in the first column; indent its settings by 4 spaces, without empty lines between them"
+                "do not indent the virtual= line; indent the settings below it by 4 spaces, without empty \
+                     lines between them"
             }
             Self::CommentInValue { .. } => "write the comment on a line of its own",
             Self::BlanksAfterValue { .. } => "remove the spaces",
@@ -158,10 +161,12 @@ impl Problem {
             Self::ServerTwice { .. } => "correct the address of one of them, or remove the line",
             Self::Unknown { .. } => "check its spelling; ldirectord does not start with unknown settings",
             Self::NotHere { .. } => "move it into or out of the section of a virtual service",
-            Self::Replaced { .. } => "use checktimeout and negotiatetimeout",
+            Self::Replaced { .. } => "use the settings checktimeout and negotiatetimeout instead",
             Self::Address { .. } => "use ADDRESS:PORT or the number of a firewall mark",
             Self::Twice { .. } => "combine the two sections",
-            Self::Server { .. } => "use ADDRESS:PORT, then gate, masq or ipip, then the weight",
+            Self::Server { .. } => {
+                "write ADDRESS:PORT, then the forwarding method (gate, masq or ipip), then the weight"
+            }
             Self::NotYesOrNo { .. } | Self::UnknownValue { .. } => "correct the value",
         }
     }

@@ -32,7 +32,7 @@ pub(super) fn check_new(new: &NewSbd, known: &StorageByNode<'_>, conf: &Conf) ->
         findings.push(error(
             None,
             sentence!("The cluster already has the fence device {device}", device = device.name),
-            sentence!("Choose the disks of that device, or remove it first."),
+            sentence!("Choose the disks that this fence device already uses, or remove the device first."),
         ));
     }
     for &(node, storage) in known {
@@ -99,8 +99,12 @@ fn check_node(new: &NewSbd, node: &NodeName, storage: &NodeStorage, paths: &[&st
     if sbd.needs_softdog() && sbd.is_virtual && !sbd.is_running && !new.softdog {
         findings.push(error(
             Some(node),
-            sentence!("{node} is a virtual machine without a watchdog device; softdog pauses with the machine", node),
-            sentence!("Add a watchdog device to the machine, or accept softdog."),
+            sentence!(
+                "{node} is a virtual machine without a watchdog device, and the software watchdog (softdog) stops \
+                 while the machine is paused",
+                node
+            ),
+            sentence!("Add a watchdog device to the virtual machine, or choose to accept softdog."),
         ));
     }
     if sbd.watchdog.as_deref() == Some(ITCO) && sbd.is_virtual && !sbd.is_running && !new.softdog {
@@ -151,7 +155,7 @@ fn check_shared_disk(new: &NewSbd, id: &String, known: &StorageByNode<'_>, is_co
         ),
         (Some(_), Some(header)) if !is_configured && header.msgwait_s != msgwait_s(new.timeout_s) => refuse(
             sentence!("sbd already uses the disk {id} with a msgwait of {time} s", id, time = header.msgwait_s),
-            sentence!("Enter half of that time as the timeout."),
+            sentence!("Enter half of the msgwait time as the timeout."),
         ),
         (Some(_), _) => {}
         (None, Some(_)) if is_configured => {}
@@ -246,7 +250,8 @@ fn check_timeouts(path: &str, disk: &SbdDisk, first: &SbdDisk, used: &SbdUse<'_>
         (text, erase())
     } else if (1..=msgwait).contains(&used.power_timeout_s) {
         let text = sentence!(
-            "Fencing always fails: power_timeout of {device} is not above the msgwait of {msgwait} s",
+            "Fencing will always fail, because power_timeout of {device} is not longer than SBD's msgwait of \
+                 {msgwait} s",
             device = used.device,
             msgwait
         );

@@ -144,7 +144,7 @@ fn daemon_slots_and_timeouts_are_checked() {
         (|s| sbd(s).disks[0].slots.truncate(1), "node2 has no slot"),
         (|s| sbd(s).disks[0].watched = Some(0), "sbd on node2 does not read the slot node2"),
         (|s| sbd(s).disks[0].msgwait_s = 29, "msgwait on"),
-        (|s| sbd(s).disks[0].msgwait_s = 45, "Fencing always fails"),
+        (|s| sbd(s).disks[0].msgwait_s = 45, "Fencing will always fail"),
     ];
     for (damage, expected) in cases {
         let found = errors(check_sbd(&nodes(true, damage), &conf));

@@ -23,9 +23,12 @@ pub(super) fn check_links(ctx: &mut Context<'_>) {
     let has_two_links = reading.conf.iter().flat_map(|conf| &conf.nodes).any(|node| node.altname.is_some());
     let Some(first) = reading.resources.iter().find(is_cluster_file_system).filter(|_| has_two_links) else { return };
     let name = &first.resource.name;
-    let text =
-        sentence!("{name} blocks on all nodes if the first cluster link fails: dlm does not use the second", name);
-    let hint = sentence!("put the first link on a bond of two interfaces");
+    let text = sentence!(
+        "{name} hangs on all nodes if the first cluster link fails, because the lock manager (dlm) does not \
+             use the second link",
+        name
+    );
+    let hint = sentence!("use a bond of two network interfaces for the first link");
     ctx.warning("gfs2-two-links", ctx.document.place(first.element), text, hint);
 }
 

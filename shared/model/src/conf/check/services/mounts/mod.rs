@@ -102,7 +102,7 @@ fn check_mount_order(ctx: &mut Context<'_>) {
             {
                 let outer = &resource.name;
                 let text = sentence!(
-                    "{outer} at {path} hides {inner} at {below}: it is mounted later",
+                    "{outer} is mounted at {path} after {inner} is mounted at {below}, and therefore hides it",
                     outer,
                     path,
                     inner,
@@ -127,7 +127,8 @@ fn check_cluster_file_systems(ctx: &mut Context<'_>) {
         if told.insert(&located.resource.name) {
             let name = &located.resource.name;
             let text = sentence!(
-                "{fstype} is not a cluster file system: two nodes that mount {name} destroy it",
+                "{fstype} is not a cluster file system: if two nodes mount {name} at the same time, its data \
+                     is destroyed",
                 fstype,
                 name
             );
@@ -189,7 +190,10 @@ mod tests {
     #[test]
     fn a_mount_that_a_later_one_hides_is_reported() {
         let (data, log) = (fs("data", "/data", ""), fs("log", "/data/log", ""));
-        assert_eq!(said(&(log.clone() + &data)), ["fs:data at /data hides fs:log at /data/log: it is mounted later"]);
+        assert_eq!(
+            said(&(log.clone() + &data)),
+            ["fs:data is mounted at /data after fs:log is mounted at /data/log, and therefore hides it"]
+        );
         assert!(said(&(data + &log)).is_empty());
         assert!(said(&fs("data", "/data", &log)).is_empty());
         assert!(said(&(fs("data2", "/data2", "") + &fs("data", "/data", ""))).is_empty());
