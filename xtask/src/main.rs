@@ -185,7 +185,7 @@ fn chaos(debian: Suite, profile: Profile, arguments: &[String]) -> Result<()> {
     hosts::image::build(debian, profile)?;
     let has = |option| arguments.iter().any(|word| word.split('=').next() == Some(option));
     if has("--operations") || has("--script") || has("--kernel") {
-        // A script can ask for true kernels itself.
+        // A script can ask for virtual machines itself.
         testing::long_run::prepare_chaos(&packaging::deb::build(profile)?, has("--kernel") || has("--script"))?;
     }
     run::cargo(&["build", "--workspace", "--bin", "lab", "--bin", "chaos"])?;

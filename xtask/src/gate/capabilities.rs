@@ -127,7 +127,7 @@ impl Capability {
         let runs_on = |program: &str| self.tests.iter().any(|test| test.contains(program));
         let systems = [
             runs_on("/hosts/").then_some(if self.debian13.is_some() { "Debian 12 and 13" } else { usual }),
-            runs_on("/kernel/").then_some("true kernels"),
+            runs_on("/kernel/").then_some("virtual machines"),
         ];
         let systems = systems.into_iter().flatten().collect::<Vec<_>>().join(", ");
         let with = self.with.as_ref().map(|with| format!("; {with}")).unwrap_or_default();

@@ -27,7 +27,7 @@ const BATCH: u64 = 500;
 /// One of so many pieces has databases in every seed.
 const DATABASES_EVERY: u64 = 3;
 
-/// One of so many seeds of chaos runs on true kernels, if the time allows it.
+/// One of so many seeds of chaos runs on virtual machines, if the time allows it.
 const KERNEL_EVERY: u64 = 8;
 
 /// The expected time of one seed of chaos.

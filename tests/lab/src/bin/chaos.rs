@@ -35,7 +35,7 @@ struct Arguments {
     /// Parts that every cluster has. If services are among them, it has no others.
     #[arg(long, requires = "operations", value_delimiter = ',')]
     with: Vec<Part>,
-    /// Short scripts with a replicated folder, on true kernels.
+    /// Short scripts with a replicated folder, on virtual machines.
     #[arg(long)]
     kernel: bool,
     /// Only print the script of the seed.

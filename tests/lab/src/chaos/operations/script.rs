@@ -36,7 +36,7 @@ pub enum Part {
     Mariadb,
     Redis,
     Application,
-    /// Needs true kernels.
+    /// Needs virtual machines.
     Folder,
 }
 
