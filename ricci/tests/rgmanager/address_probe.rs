@@ -24,7 +24,8 @@ async fn new_address_of_a_node_or_of_another_machine_is_refused() {
     let told = async |present: Option<&str>| -> Vec<String> {
         taken_addresses(&ping, &next, present).await.into_iter().map(|finding| finding.text.into()).collect()
     };
-    let of_node = "127.0.0.1 is the address of the node localhost, so using it for service:web would cut that node off from the network";
+    let of_node = "127.0.0.1 is the address of the node localhost, so using it for service:web would cut that node \
+        off from the network";
     let of_machine = "another machine already uses the address 192.0.2.7";
     assert_eq!(told(None).await, [of_node, of_machine]);
     assert_eq!(told(Some(&conf(&["192.0.2.7"]))).await, [of_node], "what a service has already is its own");

@@ -22,25 +22,37 @@ use crate::http::auth::{QueryParameter, Route, get, post, put};
 pub(super) fn routes() -> Vec<Route> {
     vec![
         get("/api/v1/clusters/{cluster}/config", VIEWER, newest).doc(
-            says("Get the latest cluster.conf; passwords are masked and restored on write", 200).gives::<VersionBody>(),
+            says(
+                "Get the latest cluster.conf with its passwords masked; if you send the file back, luci restores \
+                 the masked passwords",
+                200,
+            )
+            .gives::<VersionBody>(),
         ),
         put("/api/v1/clusters/{cluster}/config", ADMINISTRATOR, replace)
             .doc(says("Replace cluster.conf", 201).takes::<ConfigText>().gives_as::<ChangedBody>("Changed")),
         post("/api/v1/clusters/{cluster}/config/edits", ADMINISTRATOR, edit).doc(
-            says("Apply a list of edits as one version", 201)
+            says("Apply a list of edits to the configuration, and save them together as one new version", 201)
                 .takes_as::<EditsBody>("Edits")
                 .gives_as::<ChangedBody>("Changed"),
         ),
-        post("/api/v1/clusters/{cluster}/config/check", VIEWER, check)
-            .doc(says("Check a cluster.conf without changing anything", 200).takes::<CheckText>().gives::<Findings>()),
-        get("/api/v1/clusters/{cluster}/config/diff", VIEWER, difference)
-            .doc(says("Compare the versions `from` and `to`", 200).gives::<Difference>().asking(FROM_TO)),
-        get("/api/v1/clusters/{cluster}/config/versions", VIEWER, versions)
-            .doc(says("List versions, newest first", 200).gives_as::<Vec<VersionBody>>("Versions")),
+        post("/api/v1/clusters/{cluster}/config/check", VIEWER, check).doc(
+            says("Validate the cluster.conf that you send, without applying it", 200)
+                .takes::<CheckText>()
+                .gives::<Findings>(),
+        ),
+        get("/api/v1/clusters/{cluster}/config/diff", VIEWER, difference).doc(
+            says("Compare two versions of the configuration, given by the query parameters `from` and `to`", 200)
+                .gives::<Difference>()
+                .asking(FROM_TO),
+        ),
+        get("/api/v1/clusters/{cluster}/config/versions", VIEWER, versions).doc(
+            says("List the versions of the configuration, newest first", 200).gives_as::<Vec<VersionBody>>("Versions"),
+        ),
         get("/api/v1/clusters/{cluster}/config/versions/{version}", VIEWER, version)
-            .doc(says("Get a version; passwords are masked and restored on write", 200).gives::<VersionBody>()),
+            .doc(says("Get one version of cluster.conf with its passwords masked", 200).gives::<VersionBody>()),
         post("/api/v1/clusters/{cluster}/config/versions/{version}/bring-back", ADMINISTRATOR, bring_back).doc(
-            says("Restore an older version as the next one", 201)
+            says("Restore an older version of the configuration by saving it as a new version", 201)
                 .takes::<BaseVersionBody>()
                 .gives_as::<ChangedBody>("Changed"),
         ),

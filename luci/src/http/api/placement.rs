@@ -17,8 +17,9 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         get("/api/v1/clusters/{cluster}/placement-rules", VIEWER, rules)
             .doc(says("List the placement rules", 200).gives_as::<Vec<PlacementRule>>("PlacementRules")),
-        get("/api/v1/clusters/{cluster}/rebalance", VIEWER, rebalance)
-            .doc(says("List the moves that would rebalance the services", 200).gives::<Rebalance>()),
+        get("/api/v1/clusters/{cluster}/rebalance", VIEWER, rebalance).doc(
+            says("List the service moves that would rebalance the cluster; nothing is moved", 200).gives::<Rebalance>(),
+        ),
     ]
 }
 

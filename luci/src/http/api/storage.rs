@@ -26,9 +26,12 @@ pub(super) fn routes() -> Vec<Route> {
             says("List the targets of an iSCSI server", 200).gives_as::<Vec<String>>("IscsiTargets").asking(PORTAL),
         ),
         post("/api/v1/clusters/{cluster}/storage", ADMINISTRATOR, change).doc(
-            says("Change iSCSI sessions, volumes, DRBD resources or SBD; the response names the task", 202)
-                .takes_as::<ChangeBody>("ChangeStorage")
-                .gives_as::<TaskBody>("StorageTask"),
+            says(
+                "Change the iSCSI sessions, volumes, DRBD resources or SBD fencing of the nodes; returns the task ID",
+                202,
+            )
+            .takes_as::<ChangeBody>("ChangeStorage")
+            .gives_as::<TaskBody>("StorageTask"),
         ),
     ]
 }

@@ -26,17 +26,25 @@ pub(super) fn routes() -> Vec<Route> {
             .doc(says("List tasks, newest first", 200).gives_as::<Vec<TaskLine>>("Tasks")),
         get("/api/v1/tasks/{task}", AccessRule::Task(Role::Viewer), task)
             .doc(says("Get a task and its steps", 200).gives_as::<TaskBody>("TaskState")),
-        post("/api/v1/tasks/{task}/confirm", AccessRule::Task(Role::Administrator), confirm)
-            .doc(says("Confirm the fingerprints and continue the task", 202).gives_as::<TaskBody>("TaskState")),
+        post("/api/v1/tasks/{task}/confirm", AccessRule::Task(Role::Administrator), confirm).doc(
+            says(
+                "Continue a task that is waiting for your confirmation, for example of the nodes' certificate \
+                 fingerprints",
+                202,
+            )
+            .gives_as::<TaskBody>("TaskState"),
+        ),
         post("/api/v1/tasks/{task}/retry", AccessRule::Task(Role::Administrator), retry).doc(
-            says("Retry the failed steps, optionally with new passwords", 202)
+            says("Retry the failed steps of a task, optionally with new passwords for the nodes", 202)
                 .takes_as::<SecretsBody>("Secrets")
                 .gives_as::<TaskBody>("TaskState"),
         ),
         post("/api/v1/tasks/{task}/give-up", AccessRule::OwnTask, give_up)
             .doc(says("Cancel a task", 202).gives_as::<TaskBody>("TaskState")),
-        post("/api/v1/tasks/{task}/stop", AccessRule::Task(Role::Administrator), stop)
-            .doc(says("Stop a rolling maintenance after its current node", 202).gives_as::<TaskBody>("TaskState")),
+        post("/api/v1/tasks/{task}/stop", AccessRule::Task(Role::Administrator), stop).doc(
+            says("Stop a rolling maintenance when it has finished with the current node", 202)
+                .gives_as::<TaskBody>("TaskState"),
+        ),
     ]
 }
 

@@ -230,8 +230,8 @@ fn encryption_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<Fi
 }
 
 pub fn schedule_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<Field> {
-    let schedule = "When backups run, in the time zone of the nodes. Examples: daily 02:00, weekly sunday 02:00, hourly, \
-         every 6h.";
+    let schedule = "When backups run, in the time zone of the nodes. Examples: daily 02:00, weekly sunday 02:00, \
+        hourly, every 6h.";
     let keep = "How far back in time you want to be able to restore, in days or weeks.";
     let test = "For each test, a replica reads the whole backup repository, which may incur data transfer charges.";
     let choices = [("", "not decided"), ("weekly", "every week"), ("off", "never; I accept the risk")];
@@ -248,8 +248,8 @@ pub fn restore_fields<'a>(
     nodes: impl Iterator<Item = &'a Node>,
     is_test: bool,
 ) -> Vec<Field> {
-    let help = "Enter a time with its time zone, an age such as 10m (ten minutes ago), or latest. Transactions committed \
-         after that point are not restored.";
+    let help = "Enter a time with its time zone, an age such as 10m (ten minutes ago), or latest. Transactions \
+        committed after that point are not restored.";
     let time = field("time", "Point in time", (help, if is_test { "latest" } else { "" }), entries.time.clone());
     let help = if is_test {
         "Default: a replica."

@@ -210,8 +210,9 @@ fn mode_field(offer: &Offer, value: String) -> Field {
         ReplicationMode::Strict => "Always two copies",
         ReplicationMode::Async => "Asynchronous",
     };
-    let help = "With Synchronous, each commit waits for a replica if one is available; with Always two copies, it waits \
-         even if none is. With Asynchronous, commits do not wait, so a failover can lose the most recent ones.";
+    let help = "With Synchronous, each commit waits for a replica if one is available; with Always two copies, it \
+        waits even if none is. With Asynchronous, commits do not wait, so a failover can lose the most recent \
+        ones.";
     let only_async = "This server never waits for a replica. A failover can lose the last writes.";
     let help = if offer.kind.is_like_redis() { only_async } else { help };
     Field {
@@ -221,8 +222,8 @@ fn mode_field(offer: &Offer, value: String) -> Field {
     }
 }
 
-pub(super) const PROBE_HELP: &str = "Lets an external load balancer find the active node in networks where a floating IP is not possible. \
-         This port returns HTTP 200 only on the node that runs the service.";
+pub(super) const PROBE_HELP: &str = "Lets an external load balancer find the active node in networks where a \
+    floating IP is not possible. This port returns HTTP 200 only on the node that runs the service.";
 
 /// The fields of a new database. `value` reads a field of the submitted form.
 pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) -> Vec<Field> {

@@ -27,8 +27,8 @@ const IMAGES: &[(&str, &str)] = &[
 pub(super) const FILES_HELP: &str = "Full paths of files or folders, separated by commas.";
 pub(super) const FILES_FROM_HELP: &str =
     "If the configuration files differ between nodes, choose the node to copy them from.";
-pub(super) const SPACE_HELP: &str = "Where each node stores its replica: NODE/GROUP (a volume group), NODE/DISK or NODE/file. The default is \
-         a volume group with enough free space, then an empty disk, then a file.";
+pub(super) const SPACE_HELP: &str = "Where each node stores its replica: NODE/GROUP (a volume group), NODE/DISK or \
+    NODE/file. The default is a volume group with enough free space, then an empty disk, then a file.";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {

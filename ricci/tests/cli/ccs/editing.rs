@@ -163,7 +163,7 @@ fn fencing_errors_use_rhel6_messages() {
         ("--addfencedev other ipaddr=1", "fence device 'other' requires agent=fence_"),
         ("--addfencedev other agent", "Invalid option: agent"),
         ("--rmfencedev other", "Fence device 'other' does not exist in cluster.conf."),
-        ("--rmfencedev myfence", "fence device myfence is used by "),
+        ("--rmfencedev myfence", "fence device myfence is still used by "),
         ("--addfenceinst other host1 primary", "Fence device 'other' not found."),
         ("--addfenceinst myfence host1 m", "Method 'm' not found in node 'host1'."),
         (
@@ -237,7 +237,7 @@ fn failover_domains_are_made_filled_and_listed() {
     desk.refused("--rmfailoverdomainnode east host3", 1, "Unable to find node 'host3' in failover domain 'east'.");
     desk.refused("--addfailoverdomainnode east host9", 1, "nothing was changed: ");
     desk.silent("--addservice web domain=east");
-    desk.refused("--rmfailoverdomain east", 1, "failover domain east is used by ");
+    desk.refused("--rmfailoverdomain east", 1, "failover domain east is still used by ");
     desk.silent("--rmservice web");
     desk.silent("--rmfailoverdomainnode east host2");
     desk.silent("--rmfailoverdomain east");
@@ -300,7 +300,7 @@ resources: \n  ip: address=10.0.0.10\n";
         ("--rmsubservice web fs:script", "Unable to find service fs:script"),
         ("--addsubservice web ip ref=10.0.0.99", "nothing was changed: "),
         ("--addresource fly name=x", "nothing was changed: "),
-        ("--rmresource ip address=10.0.0.10", "resource ip:10.0.0.10 is used by "),
+        ("--rmresource ip address=10.0.0.10", "resource ip:10.0.0.10 is still used by "),
         ("--rmresource ip address=1", "Unable to find matching resource: ip, address=1"),
         ("--rmaction web start", "Unable to find a matching action of web: start"),
     ] {

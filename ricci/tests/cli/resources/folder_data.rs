@@ -37,7 +37,7 @@ fn sizes_are_read_as_people_write_them() {
         assert_eq!(parse_size(text).ok(), Some(size_mb), "{text}");
     }
     for (text, why) in
-        [("1,500M", "with the unit"), ("20 GX", "with the unit"), ("31M", "at least"), ("2000T", "at most")]
+        [("1,500M", "with the unit"), ("20 GX", "with the unit"), ("31M", "at least"), ("2000T", "cannot be larger")]
     {
         assert!(parse_size(text).is_err_and(|invalid| invalid.text.to_string().contains(why)), "{text}");
     }

@@ -63,8 +63,8 @@ fn ask_about_programs(entries: &[Entry], report: &mut Report) {
     }
     if let Some(entry) = find(entries, "watchdog") {
         let text = "Should the watchdog reset a node that hangs?";
-        let default = "no; to use the watchdog, set the watchdog attribute in <rm>, and a timeout of 15 s or more in the \
-             watchdog driver";
+        let default = "no; to use the watchdog, set the watchdog attribute in <rm>, and a timeout of 15 s or more \
+            in the watchdog driver";
         report.ask(place(entry), "watchdog", text, default);
     }
     if let Some(entry) = find(entries, "quorum_server") {

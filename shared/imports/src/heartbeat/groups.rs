@@ -116,8 +116,8 @@ fn ask_about_connections(draft: &Draft<'_>, report: &mut Report) {
     let (Some(address), Some(balancer)) = (first("ip"), first("lvs")) else { return };
     if address < balancer {
         let text = "Should open connections continue when the load balancer moves to another node?";
-        let default = "no, the load balancer starts after its IP addresses, as in haresources; to keep connections open, \
-             make the addresses child resources of the load balancer";
+        let default = "no, the load balancer starts after its IP addresses, as in haresources; to keep connections \
+            open, make the addresses child resources of the load balancer";
         report.ask(draft.group.place, "connections", text, default);
     }
 }
@@ -225,8 +225,8 @@ fn check_interfaces(drafts: &[Draft<'_>], report: &mut Report) {
     if !names.is_empty() {
         let names: Vec<&str> = names.into_iter().take(10).collect();
         let text = sentence!("Does every node have an interface named {names}?", names = names.join(", "));
-        let default = "the interface names are imported; if you remove prefer_interface, the cluster selects the interface \
-             that matches the IP address";
+        let default = "the interface names are imported; if you remove prefer_interface, the cluster selects the \
+            interface that matches the IP address";
         report.ask(File::Haresources.whole(), "interface-name", text, default);
     }
 }

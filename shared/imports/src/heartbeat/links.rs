@@ -83,8 +83,8 @@ pub(super) fn report_links(links: &[Link], nodes: usize, report: &mut Report) {
         ),
         false => sentence!("Heartbeat used {names}. What is the second address of each node?", names),
     };
-    let default = "the cluster uses one link, on the addresses that the node names resolve to; add a second link with ccs \
-         --addalt NODE ADDRESS";
+    let default = "the cluster uses one link, on the addresses that the node names resolve to; add a second link \
+        with ccs --addalt NODE ADDRESS";
     let second = links.iter().find(|link| link.is_serial).or(links.get(1)).unwrap_or(first);
     report.ask(second.place, "second-link", text, default);
 }

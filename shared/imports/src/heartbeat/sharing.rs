@@ -67,8 +67,8 @@ fn ask_about_program(resource: &ResourceSpec, draft: &Draft<'_>, other: &str, re
     let name = &draft.name;
     let text =
         sentence!("{label} is used by {other} and {name}. Can it run on all nodes at all times?", label, other, name);
-    let default = "both services share the program; if they run on the same node and one service stops, the other service \
-         restarts the program";
+    let default = "both services share the program; if they run on the same node and one service stops, the other \
+        service restarts the program";
     report.ask(draft.group.place, "program-shared", text, default);
 }
 

@@ -229,7 +229,10 @@ mod tests {
             (|_, _, it, _| it.planned.running.clear(), "is about to run script:a on no node instead of n1"),
             (|_, _, it, _| it.now.nodes.extend([("n2".into(), false)]), "n2 is offline"),
             (|_, _, it, _| it.now.unsettled.extend(["a".into()]), "a has failed"),
-            (|_, _, it, _| drop(it.now.running.insert("hana".into(), BTreeSet::new())), "hana is running, but is not"),
+            (
+                |_, _, it, _| drop(it.now.running.insert("hana".into(), BTreeSet::new())),
+                "hana is running, but could not",
+            ),
             (|text, _, _, _| *text = text.replace("'web'", "'web' autostart='0'"), "web is running, but is unmanaged"),
             (|_, _, _, it| it.touched.extend([ServiceName::parse("web")]), "would start or move web"),
         ];

@@ -400,8 +400,8 @@ const CONDITION: &[Attribute] = &[
     ),
 ];
 const REQUIRE: &str = "A condition on a node attribute. The service runs only on nodes that meet the condition.";
-const PREFER: &str = "A condition on a node attribute: the service starts on a node that meets it, if there is one. If there are \
-     several <prefer> elements, the first has the highest priority.";
+const PREFER: &str = "A condition on a node attribute: the service starts on a node that meets it, if there is \
+    one. If there are several <prefer> elements, the first has the highest priority.";
 const SERVICES: Attribute = text(
     "services",
     "The services that the rule applies to, separated by commas or spaces. Write a service as NAME and a virtual \

@@ -125,7 +125,7 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
             → zones are set in the configuration of named
         15:4 info kind-note /cluster/rm/resources/samba[@name='smb']
             <samba> differs from RHEL 6
-            → this starts smb.service; if the unit has another name, use <systemd unit="…">, and another <systemd> for nmb
+            → this resource starts only smb.service; to start nmb, or a Samba unit with another name, use a <systemd unit="…"> resource for each unit
         15:22 info attribute-ignored /cluster/rm/resources/samba[@name='smb']/@config_file
             config_file of <samba> has no effect
             → smb.service always uses /etc/samba/smb.conf
@@ -236,7 +236,7 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
             → add nodes or remove the domain
         48:7 info kind-note /cluster/rm/resources/lvm[@name='vg_data']
             <lvm> differs from RHEL 6
-            → volumes are activated with tags; set volume_list in lvm.conf on every node, or use vg_access_mode="system_id"
+            → by default, the cluster uses LVM tags to activate the volumes on only one node; set volume_list in lvm.conf on every node, or use vg_access_mode="system_id" instead
         55:106 info attribute-ignored /cluster/rm/service[@name='postgres']/@nfslock
             nfslock of <service> has no effect
             → NFS exports release their locks when they stop, and an nfsserver resource moves the clients' locks to the new node

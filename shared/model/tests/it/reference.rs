@@ -49,21 +49,21 @@ fn reference_lists_every_resource_type() {
 fn describe(kind: &ResourceKind) -> String {
     let mut text = match kind.runs {
         Runs::Ocf { provider, agent } => format!("{}. Agent: `ocf:{provider}:{agent}`.", kind.title),
-        Runs::OcfByAttributes => format!("{}. Agent: `ocf:PROVIDER:TYPE`, as the attributes say.", kind.title),
-        Runs::OcfByName => format!("{}. Runs the OCF agent `agent`.", kind.title),
-        Runs::LsbByFile => format!("{}. Runs the init script `file`.", kind.title),
-        Runs::SystemdByUnit => format!("{}. Starts the systemd unit `unit`.", kind.title),
+        Runs::OcfByAttributes => format!("{}. Agent: `ocf:PROVIDER:TYPE`, from `provider` and `type`.", kind.title),
+        Runs::OcfByName => format!("{}. Runs the OCF agent given in the attribute `agent`.", kind.title),
+        Runs::LsbByFile => format!("{}. Runs the init script given in the attribute `file`.", kind.title),
+        Runs::SystemdByUnit => format!("{}. Starts the systemd unit given in the attribute `unit`.", kind.title),
         Runs::Systemd { unit } => format!("{}. Starts the systemd unit `{unit}`.", kind.title),
-        Runs::Grouping => format!("{}. Runs nothing itself; groups its children.", kind.title),
+        Runs::Grouping => format!("{}. Starts nothing itself, and only groups the resources inside it.", kind.title),
         Runs::Not { reason } => format!("{}. Not supported: {reason}.", kind.title),
     };
     match kind.max_instances {
         0 => {}
-        1 => text.push_str(" A definition can be used once."),
-        more => write!(text, " A definition can be used {more} times.").unwrap(),
+        1 => text.push_str(" Each resource of this type can be used only once, in one service."),
+        more => write!(text, " Each resource of this type can be used up to {more} times.").unwrap(),
     }
     if kind.free_attributes {
-        text.push_str(" All other attributes go to the agent as they are.");
+        text.push_str(" Attributes that are not listed here are passed to the agent unchanged.");
     }
     if let Some(note) = kind.note {
         write!(text, " Note: {note}.").unwrap();

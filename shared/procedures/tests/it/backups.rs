@@ -98,7 +98,7 @@ fn time_that_cannot_be_restored_is_refused_in_the_review() {
     let fake = Fake::new(with_backups());
     for (time, text) in [("2h", "cannot be restored"), ("2099-01-01 00:00", "is in the future")] {
         let (review, plan) = review(&fake, time, false);
-        assert!(plan.is_none() && review.review.findings[0].text.as_str().ends_with(text), "{review:?}");
+        assert!(plan.is_none() && review.review.findings[0].text.as_str().contains(text), "{review:?}");
     }
 }
 

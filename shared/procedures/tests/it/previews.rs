@@ -79,7 +79,10 @@ fn with_watchdogs(nodes: usize) -> String {
 fn third_node_with_watchdogs_keeps_running_and_the_fourth_is_deleted() {
     let fake = Fake::new(World::new(with_watchdogs(3)));
     let text = refusal(&fake, delete("n1"));
-    assert!(text.starts_with("Cannot delete n1: a watchdog cannot") && text.contains("ccs --rmwatchdog"), "{text}");
+    assert!(
+        text.starts_with("Cannot delete n1: watchdog fencing does not") && text.contains("ccs --rmwatchdog"),
+        "{text}"
+    );
     let world = fake.into_world();
     assert_eq!((world.most_down, owner(&world, "web").as_str()), (0, "n1"));
     changes(World::new(with_watchdogs(4)), |_| delete("n1"));

@@ -444,8 +444,8 @@ fn database_whose_commits_would_wait_does_not_survive() {
     assert_eq!(points(3, "strict"), [""; 0]);
     let waits = |id| {
         format!(
-            "If n{id} fails, db stays down. Database commits must be confirmed by a replica, but no replica would be left. Give the database another \
-             replica, or let the primary continue alone with `mode=sync`."
+            "If n{id} fails, db stays down. Database commits must be confirmed by a replica, but no replica would \
+             be left. Give the database another replica, or let the primary continue alone with `mode=sync`."
         )
     };
     assert_eq!(points(2, "strict"), [1, 2].map(waits));

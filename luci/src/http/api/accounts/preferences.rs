@@ -42,7 +42,7 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
         get(TOKENS, own, tokens)
             .doc(says("List your tokens, without their secrets", 200).gives_as::<Vec<TokenBody>>("Tokens")),
         post(TOKENS, own, add_token).doc(
-            says("Create a token; the response contains its secret once", 201)
+            says("Create an API token; its secret is shown only in this response", 201)
                 .takes_as::<NewTokenBody>("NewToken")
                 .gives_as::<MadeTokenBody>("MadeToken"),
         ),

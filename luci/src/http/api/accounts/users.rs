@@ -28,10 +28,15 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
                 .takes_as::<PasswordBody>("Password")
                 .gives::<UserBody>(),
         ),
-        get("/api/v1/second-factor", LUCI, demand)
-            .doc(says("Get who needs a second factor, and who has none", 200).gives_as::<DemandBody>("SecondFactor")),
+        get("/api/v1/second-factor", LUCI, demand).doc(
+            says(
+                "Get which roles require two-factor authentication, and which of their accounts have not set it up",
+                200,
+            )
+            .gives_as::<DemandBody>("SecondFactor"),
+        ),
         put("/api/v1/second-factor", LUCI, set_demand).doc(
-            says("Set who needs a second factor", 200)
+            says("Set which roles require two-factor authentication", 200)
                 .takes_as::<NewDemandBody>("NewSecondFactor")
                 .gives_as::<DemandBody>("SecondFactor"),
         ),

@@ -21,19 +21,26 @@ use crate::http::auth::{Route, post};
 pub(in crate::http::api) fn routes() -> Vec<Route> {
     vec![
         post("/api/v1/import-heartbeat/read", LUCI, read).doc(
-            says("Read the files of Heartbeat from a node, without authkeys", 200)
+            says("Read Heartbeat's configuration files from a node, except for the secret file authkeys", 200)
                 .takes_as::<SourceBody>("HeartbeatSource")
                 .gives::<HeartbeatFiles>(),
         ),
         post("/api/v1/import-heartbeat/preview", LUCI, preview).doc(
-            says("Translate the files of Heartbeat; nothing is changed", 200)
-                .takes::<InputBody>()
-                .gives::<PreviewBody>(),
+            says(
+                "Preview the cluster configuration that would be imported from Heartbeat's files; nothing is changed",
+                200,
+            )
+            .takes::<InputBody>()
+            .gives::<PreviewBody>(),
         ),
         post("/api/v1/import-heartbeat", LUCI, create).doc(
-            says("Create a cluster from the files of Heartbeat; its services go into your draft", 202)
-                .takes_as::<ImportBody>("HeartbeatCluster")
-                .gives_as::<StartedTaskBody>("Task"),
+            says(
+                "Create a cluster from Heartbeat's configuration files; the imported services are added to your \
+                 draft for you to apply later",
+                202,
+            )
+            .takes_as::<ImportBody>("HeartbeatCluster")
+            .gives_as::<StartedTaskBody>("Task"),
         ),
     ]
 }

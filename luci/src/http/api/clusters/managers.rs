@@ -12,10 +12,18 @@ use crate::http::auth::{Route, get, post};
 
 pub(in crate::http::api) fn routes() -> Vec<Route> {
     vec![
-        get("/api/v1/clusters/{cluster}/managers", ADMINISTRATOR, list)
-            .doc(says("Each luci and ccs that is paired with the nodes", 200).gives::<Pairings>()),
-        post("/api/v1/clusters/{cluster}/managers/revoke", ADMINISTRATOR, revoke)
-            .doc(says("End the access of another manager", 200).takes::<Revocation>().gives::<RevocationResult>()),
+        get("/api/v1/clusters/{cluster}/managers", ADMINISTRATOR, list).doc(
+            says(
+                "List the managers of the cluster: the luci consoles and ccs clients that are paired with its nodes",
+                200,
+            )
+            .gives::<Pairings>(),
+        ),
+        post("/api/v1/clusters/{cluster}/managers/revoke", ADMINISTRATOR, revoke).doc(
+            says("Revoke the access of another luci console or ccs client to the nodes", 200)
+                .takes::<Revocation>()
+                .gives::<RevocationResult>(),
+        ),
     ]
 }
 

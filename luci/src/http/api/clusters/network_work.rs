@@ -14,12 +14,21 @@ use crate::http::auth::{Route, delete, put};
 pub(in crate::http::api) fn routes() -> Vec<Route> {
     vec![
         put("/api/v1/clusters/{cluster}/network-work", ADMINISTRATOR, begin).doc(
-            says("Ride out planned interruptions of the network", 202)
-                .takes::<NetworkWork>()
-                .gives_as::<StartedTaskBody>("Task"),
+            says(
+                "Start planned network maintenance, during which the cluster tolerates network outages up to the \
+                 length given in `interruption`",
+                202,
+            )
+            .takes::<NetworkWork>()
+            .gives_as::<StartedTaskBody>("Task"),
         ),
-        delete("/api/v1/clusters/{cluster}/network-work", ADMINISTRATOR, end)
-            .doc(says("End the planned work on the network", 202).gives_as::<StartedTaskBody>("Task")),
+        delete("/api/v1/clusters/{cluster}/network-work", ADMINISTRATOR, end).doc(
+            says(
+                "End planned network maintenance, so that the cluster detects failures at its normal speed again",
+                202,
+            )
+            .gives_as::<StartedTaskBody>("Task"),
+        ),
     ]
 }
 

@@ -27,23 +27,38 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
                 .gives::<PacemakerFiles>(),
         ),
         post("/api/v1/import-pacemaker/preview", LUCI, preview).doc(
-            says("Translate the files of Pacemaker; nothing is changed", 200)
-                .takes::<InputBody>()
-                .gives::<PreviewBody>(),
+            says(
+                "Preview the cluster configuration that would be imported from Pacemaker's files; nothing is changed",
+                200,
+            )
+            .takes::<InputBody>()
+            .gives::<PreviewBody>(),
         ),
         post("/api/v1/import-pacemaker", LUCI, create).doc(
-            says("Create a cluster from the files of Pacemaker; its services go into your draft", 202)
-                .takes_as::<ImportBody>("PacemakerCluster")
-                .gives_as::<StartedTaskBody>("Task"),
+            says(
+                "Create a cluster from Pacemaker's configuration files; the imported services are added to your \
+                 draft for you to apply later",
+                202,
+            )
+            .takes_as::<ImportBody>("PacemakerCluster")
+            .gives_as::<StartedTaskBody>("Task"),
         ),
         post("/api/v1/import-pacemaker/take-over", LUCI, take_over).doc(
-            says("Take a running cluster over from Pacemaker; confirm the task again after its check", 202)
-                .takes_as::<TakeOverBody>("PacemakerTakeOver")
-                .gives_as::<StartedTaskBody>("Task"),
+            says(
+                "Take over a running Pacemaker cluster without stopping its services; confirm the task once for the \
+                 fingerprints, and again after it has checked the cluster",
+                202,
+            )
+            .takes_as::<TakeOverBody>("PacemakerTakeOver")
+            .gives_as::<StartedTaskBody>("Task"),
         ),
         post("/api/v1/tasks/{task}/hand-back", AccessRule::Task(Role::Administrator), hand_back).doc(
-            says("Undo the take-over of this task; confirm the new task after its check", 202)
-                .gives_as::<StartedTaskBody>("Task"),
+            says(
+                "Hand a cluster that this task took over back to Pacemaker; this starts a new task, which you \
+                 confirm after it has checked the cluster",
+                202,
+            )
+            .gives_as::<StartedTaskBody>("Task"),
         ),
     ]
 }

@@ -46,12 +46,12 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
         get("/api/v1/clusters", AccessRule::Account, clusters)
             .doc(says("List clusters", 200).gives_as::<Vec<ClusterBody>>("Clusters").asking(WITH_TAG)),
         post("/api/v1/clusters", LUCI, create).doc(
-            says("Create a cluster; the task waits until you confirm the fingerprints", 202)
+            says("Create a cluster; the task waits until you confirm the certificate fingerprints of the nodes", 202)
                 .takes_as::<NewClusterBody>("NewCluster")
                 .gives_as::<StartedTaskBody>("Task"),
         ),
         post("/api/v1/import-cluster", LUCI, import).doc(
-            says("Add an existing cluster by one of its nodes", 202)
+            says("Add an existing cluster to luci by connecting to one of its nodes", 202)
                 .takes::<NewNodeBody>()
                 .gives_as::<StartedTaskBody>("Task"),
         ),
@@ -67,11 +67,20 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
         put("/api/v1/clusters/{cluster}/tags", ADMINISTRATOR, set_tags)
             .doc(says("Replace the tags of a cluster", 200).takes::<ClusterTags>().gives::<ClusterBody>()),
         get("/api/v1/clusters/{cluster}/stream", VIEWER, stream).doc(
-            says("Stream the complete state after each change, as server-sent events", 200)
-                .gives_as::<String>("Stream"),
+            says(
+                "Stream the complete state of the cluster as server-sent events, once at the start and again after \
+                 each change",
+                200,
+            )
+            .gives_as::<String>("Stream"),
         ),
         post("/api/v1/clusters/{cluster}/actions/{action}", OPERATOR, cluster_action).doc(
-            says("Run an action on a cluster: `lock` or `unlock` its services", 202).gives_as::<ActionBody>("Request"),
+            says(
+                "Run the action `lock`, which prevents all services from starting and failing over, or `unlock`, \
+                 which ends the lock",
+                202,
+            )
+            .gives_as::<ActionBody>("Request"),
         ),
         get("/api/v1/clusters/{cluster}/services", VIEWER, services)
             .doc(says("List services", 200).gives_as::<Vec<ServiceBody>>("Services").asking(WITH_TAG)),
@@ -83,23 +92,30 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
             service_action,
         )
         .doc(
-            says("Run `enable`, `disable`, `stop`, `restart`, `relocate`, `migrate`, `freeze`, ...", 202)
-                .takes::<Target>()
-                .gives_as::<ActionBody>("Request"),
+            says(
+                "Run an action on a service: `enable`, `disable`, `stop`, `restart`, `relocate`, `migrate`, \
+                 `freeze`, `unfreeze` or `convalesce`",
+                202,
+            )
+            .takes::<Target>()
+            .gives_as::<ActionBody>("Request"),
         ),
         get("/api/v1/clusters/{cluster}/services/{service}/why", VIEWER, why).doc(
-            says("Explain the state and location of a service", 200)
+            says("Explain why a service is in its current state, and why it runs on its current node", 200)
                 .gives_as::<MemberResponseBody<Explanation>>("Explanation"),
         ),
         post("/api/v1/clusters/{cluster}/predictions", VIEWER, predict).doc(
-            says("Predict the effect of a failure, request or change", 200)
+            says("Predict what would happen to the services after a failure, a request or a configuration change", 200)
                 .takes::<Assumption>()
                 .gives_as::<MemberResponseBody<Prediction>>("Prediction"),
         ),
-        get("/api/v1/clusters/{cluster}/requests", VIEWER, requests)
-            .doc(says("List requests, newest first", 200).gives_as::<Vec<ActionBody>>("Requests")),
-        get("/api/v1/clusters/{cluster}/requests/{request}", VIEWER, request)
-            .doc(says("Get a request and its result", 200).gives_as::<ActionBody>("Request")),
+        get("/api/v1/clusters/{cluster}/requests", VIEWER, requests).doc(
+            says("List the requests sent to the cluster, such as starting or moving a service, newest first", 200)
+                .gives_as::<Vec<ActionBody>>("Requests"),
+        ),
+        get("/api/v1/clusters/{cluster}/requests/{request}", VIEWER, request).doc(
+            says("Get a request that was sent to the cluster, and its result", 200).gives_as::<ActionBody>("Request"),
+        ),
         get("/api/v1/clusters/{cluster}/events", VIEWER, events)
             .doc(says("List events, newest first", 200).gives_as::<Vec<events::Event>>("Events").asking(WHICH_EVENTS)),
     ]

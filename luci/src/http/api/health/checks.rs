@@ -18,19 +18,26 @@ use crate::http::auth::{Route, delete, get, post};
 pub(in crate::http::api) fn routes() -> Vec<Route> {
     vec![
         get("/api/v1/clusters/{cluster}/checks", VIEWER, results).doc(
-            says("Get the results of the latest checks, with reasons and remedies", 200)
+            says("Get the results of the latest cluster checks, with the cause of each problem and how to fix it", 200)
                 .gives_as::<ChecksBody>("Checks"),
         ),
         post("/api/v1/clusters/{cluster}/checks", OPERATOR, check).doc(
-            says("Check the cluster now; `running` is false when the results are there", 202)
-                .gives_as::<ChecksBody>("Checks"),
+            says(
+                "Start the cluster checks now; to get the results, poll this path with GET until `running` is false",
+                202,
+            )
+            .gives_as::<ChecksBody>("Checks"),
         ),
         post("/api/v1/clusters/{cluster}/accepted-problems", ADMINISTRATOR, accept).doc(
-            says("Accept a problem until a time, so that it does not count", 204)
-                .takes_as::<AcceptedBody>("AcceptedProblem"),
+            says(
+                "Accept a problem as a known risk, so that it does not affect the cluster's health until the time \
+                 `until`",
+                204,
+            )
+            .takes_as::<AcceptedBody>("AcceptedProblem"),
         ),
         delete("/api/v1/clusters/{cluster}/accepted-problems/{name}", ADMINISTRATOR, withdraw)
-            .doc(says("Withdraw the acceptance of the problem with this key", 204)),
+            .doc(says("Stop accepting a problem as a known risk; `{name}` is the key of the problem", 204)),
     ]
 }
 

@@ -12,7 +12,9 @@ use crate::http::auth::{Route, get};
 use crate::http::layout::page::snapshot;
 
 pub(in crate::http::api) fn routes() -> Vec<Route> {
-    let doc = says("Get how soon a failed node is noticed, and the advised token timeout", 200).gives::<Detection>();
+    let doc =
+        says("Get the time that the cluster needs to detect a failed node, and the recommended token timeout", 200)
+            .gives::<Detection>();
     vec![get("/api/v1/clusters/{cluster}/detection", VIEWER, read).doc(doc)]
 }
 

@@ -19,19 +19,33 @@ use crate::http::auth::{Route, get, post};
 
 pub(in crate::http::api) fn routes() -> Vec<Route> {
     vec![
-        get("/api/v1/clusters/{cluster}/survival", VIEWER, single)
-            .doc(says("Find the single failures that stop a service", 200).gives::<WeakPoints>()),
-        post("/api/v1/clusters/{cluster}/survival", VIEWER, search).doc(
-            says("Predict outages with pairs of nodes, or in a new cluster.conf", 200)
-                .takes::<SurvivalQuery>()
+        get("/api/v1/clusters/{cluster}/survival", VIEWER, single).doc(
+            says("List the single points of failure: each failure that would be enough to stop a service", 200)
                 .gives::<WeakPoints>(),
         ),
-        post("/api/v1/clusters/{cluster}/drill-predictions", ADMINISTRATOR, predict)
-            .doc(says("Predict a drill without starting it", 200).takes::<DrillTarget>().gives::<DrillReport>()),
+        post("/api/v1/clusters/{cluster}/survival", VIEWER, search).doc(
+            says(
+                "List the failures that would stop a service; set `pairs` to include two nodes failing together, or \
+                 `conf` to test a cluster.conf before you apply it",
+                200,
+            )
+            .takes::<SurvivalQuery>()
+            .gives::<WeakPoints>(),
+        ),
+        post("/api/v1/clusters/{cluster}/drill-predictions", ADMINISTRATOR, predict).doc(
+            says("Predict the result of a drill (a failover test) without running it", 200)
+                .takes::<DrillTarget>()
+                .gives::<DrillReport>(),
+        ),
         get("/api/v1/clusters/{cluster}/drills", VIEWER, drills)
-            .doc(says("List drills, newest first", 200).gives_as::<Vec<Drill>>("Drills")),
+            .doc(says("List drills (failover tests), newest first", 200).gives_as::<Vec<Drill>>("Drills")),
         post("/api/v1/clusters/{cluster}/drills", ADMINISTRATOR, start).doc(
-            says("Make a node or service fail, and measure the recovery", 202).takes::<DrillTarget>().gives::<Drill>(),
+            says(
+                "Start a drill, which makes a node or service fail on purpose and measures how long the recovery takes",
+                202,
+            )
+            .takes::<DrillTarget>()
+            .gives::<Drill>(),
         ),
         get("/api/v1/clusters/{cluster}/drills/{task}", VIEWER, drill)
             .doc(says("Get the report of a drill", 200).gives::<Drill>()),

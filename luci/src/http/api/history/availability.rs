@@ -22,9 +22,13 @@ const DAYS: &[QueryParameter] =
 pub(in crate::http::api) fn routes() -> Vec<Route> {
     vec![
         get("/api/v1/clusters/{cluster}/availability", VIEWER, availability).doc(
-            says("Get how long services were up, down by failures, down as planned, and unknown", 200)
-                .gives_as::<AvailabilityBody>("Availability")
-                .asking(DAYS),
+            says(
+                "Get the availability of each service: its uptime, its planned and unplanned downtime, and the time \
+                 for which its state is unknown",
+                200,
+            )
+            .gives_as::<AvailabilityBody>("Availability")
+            .asking(DAYS),
         ),
     ]
 }

@@ -28,17 +28,28 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
                 .gives::<NewIdBody>(),
         ),
         put("/api/v1/notifications/{channel}", LUCI, change).doc(
-            says("Replace a notification channel; empty secrets stay as they are", 204)
-                .takes_as::<NewChannelBody>("NewChannel"),
+            says(
+                "Replace the settings of a notification channel; a secret that you leave empty keeps its current value",
+                204,
+            )
+            .takes_as::<NewChannelBody>("NewChannel"),
         ),
         delete("/api/v1/notifications/{channel}", LUCI, remove).doc(says("Remove a notification channel", 204)),
-        post("/api/v1/notifications/{channel}/test", LUCI, test)
-            .doc(says("Send a test message; its result is in the list of messages", 204)),
-        get("/api/v1/notification-messages", LUCI, messages)
-            .doc(says("List messages and their results, newest first", 200).gives_as::<Vec<Notice>>("Messages")),
+        post("/api/v1/notifications/{channel}/test", LUCI, test).doc(says(
+            "Send a test message through a channel; `GET notification-messages` shows whether it was delivered",
+            204,
+        )),
+        get("/api/v1/notification-messages", LUCI, messages).doc(
+            says("List notification messages and their delivery status, newest first", 200)
+                .gives_as::<Vec<Notice>>("Messages"),
+        ),
         put("/api/v1/clusters/{cluster}/planned-work", OPERATOR, planned_work).doc(
-            says("Begin planned work, during which a cluster causes no notifications; 0 hours end it", 204)
-                .takes_as::<PlannedWorkBody>("PlannedWork"),
+            says(
+                "Suppress a cluster's notifications during planned work; set `hours` to the duration, or to 0 to \
+                 resume notifications",
+                204,
+            )
+            .takes_as::<PlannedWorkBody>("PlannedWork"),
         ),
     ]
 }

@@ -24,7 +24,7 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
         get("/api/v1/clusters/{cluster}/maintenance", ADMINISTRATOR, readiness)
             .doc(says("Check whether a rolling maintenance can start", 200).gives::<MaintenanceReadiness>()),
         post("/api/v1/clusters/{cluster}/maintenance", ADMINISTRATOR, start).doc(
-            says("Update or reboot one node after the other", 202)
+            says("Start a rolling maintenance, which updates or reboots the nodes one at a time", 202)
                 .takes::<NewMaintenance>()
                 .gives_as::<StartedMaintenanceBody>("MaintenanceTask"),
         ),

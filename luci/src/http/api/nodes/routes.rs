@@ -27,38 +27,57 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
         get("/api/v1/clusters/{cluster}/nodes", VIEWER, nodes)
             .doc(says("List nodes", 200).gives_as::<Vec<NodeBody>>("Nodes")),
         post("/api/v1/clusters/{cluster}/nodes", ADMINISTRATOR, add).doc(
-            says("Add a node; the task waits until you confirm the fingerprint", 202)
+            says("Add a node; the task waits until you confirm the node's certificate fingerprint", 202)
                 .takes::<NewNodeBody>()
                 .gives_as::<StartedTaskBody>("Task"),
         ),
         get("/api/v1/clusters/{cluster}/nodes/{node}", VIEWER, node).doc(says("Get a node", 200).gives::<NodeBody>()),
         delete("/api/v1/clusters/{cluster}/nodes/{node}", ADMINISTRATOR, remove)
             .doc(says("Remove a node from its cluster", 202).gives_as::<StartedTaskBody>("Task")),
-        post("/api/v1/clusters/{cluster}/nodes/{node}/pair", ADMINISTRATOR, pair)
-            .doc(says("Pair a node again", 202).takes::<NewNodeBody>().gives_as::<StartedTaskBody>("Task")),
-        get("/api/v1/clusters/{cluster}/nodes/{node}/fencing", VIEWER, fencing).doc(
-            says("Get the proofs and test results of a node's fence methods", 200)
-                .gives_as::<FencingBody>("NodeFencing"),
-        ),
-        post("/api/v1/clusters/{cluster}/nodes/{node}/fencing/tests", OPERATOR, test_fencing).doc(
-            says("Test the fence methods of a node; `power_cycle` also reboots it", 202)
-                .takes::<FenceTests>()
+        post("/api/v1/clusters/{cluster}/nodes/{node}/pair", ADMINISTRATOR, pair).doc(
+            says("Pair luci with a node again, for example after the node's address has changed", 202)
+                .takes::<NewNodeBody>()
                 .gives_as::<StartedTaskBody>("Task"),
         ),
-        get("/api/v1/clusters/{cluster}/fence-key", VIEWER, fence_key)
-            .doc(says("Get the SHA-256 of the fence_xvm key on each node", 200).gives_as::<FenceKeyBody>("FenceKey")),
+        get("/api/v1/clusters/{cluster}/nodes/{node}/fencing", VIEWER, fencing).doc(
+            says(
+                "Get the test results of a node's fence methods, and whether each method has been proven to work",
+                200,
+            )
+            .gives_as::<FencingBody>("NodeFencing"),
+        ),
+        post("/api/v1/clusters/{cluster}/nodes/{node}/fencing/tests", OPERATOR, test_fencing).doc(
+            says(
+                "Test the fence methods of a node; if you set `power_cycle`, the test really fences the node, which \
+                 reboots it",
+                202,
+            )
+            .takes::<FenceTests>()
+            .gives_as::<StartedTaskBody>("Task"),
+        ),
+        get("/api/v1/clusters/{cluster}/fence-key", VIEWER, fence_key).doc(
+            says("Get the SHA-256 checksum of the fence_xvm key on each node", 200)
+                .gives_as::<FenceKeyBody>("FenceKey"),
+        ),
         post("/api/v1/clusters/{cluster}/fence-key", ADMINISTRATOR, send_fence_key).doc(
-            says("Copy the fence_xvm key to all nodes; create a new one with `replace`", 200)
+            says("Copy the fence_xvm key to all nodes; set `replace` to generate a new key first", 200)
                 .takes::<SendFenceKey>()
                 .gives_as::<Vec<KeySentBody>>("FenceKeySent"),
         ),
         get("/api/v1/clusters/{cluster}/fence-key/file", ADMINISTRATOR, fence_key_file).doc(
-            says("Download the fence_xvm key for the host of the virtual machines", 200)
-                .gives_as::<FenceKey>("FenceKeyFile"),
+            says(
+                "Download the fence_xvm key, so that you can install it on the host that runs the virtual machines",
+                200,
+            )
+            .gives_as::<FenceKey>("FenceKeyFile"),
         ),
         post("/api/v1/clusters/{cluster}/nodes/{node}/actions/{action}", OPERATOR, action).doc(
-            says("Run `join`, `leave`, `standby`, `unstandby`, `reboot`, `fence` or `acknowledge-fence`", 202)
-                .gives_as::<ActionBody>("Request"),
+            says(
+                "Run an action on a node: `join`, `leave`, `standby`, `unstandby`, `reboot`, `fence`, or \
+                 `acknowledge-fence` to confirm that the node is off",
+                202,
+            )
+            .gives_as::<ActionBody>("Request"),
         ),
     ]
 }

@@ -15,8 +15,14 @@ use crate::http::api::route::{ApiResult, VIEWER, says};
 use crate::http::auth::{Route, get};
 
 pub(in crate::http::api) fn routes() -> Vec<Route> {
-    let now = says("Get processor, memory, disk, network and link latency of all nodes", 200).gives::<ClusterUsage>();
-    let day = says("Get the usage of a node, now and for the last day", 200).gives::<UsageHistory>();
+    let now = says(
+        "Get the processor, memory, disk and network usage of all nodes, and the latency of their cluster \
+                 links",
+        200,
+    )
+    .gives::<ClusterUsage>();
+    let day =
+        says("Get the current resource usage of a node, and its history for the last day", 200).gives::<UsageHistory>();
     vec![
         get("/api/v1/clusters/{cluster}/usage", VIEWER, of_cluster).doc(now),
         get("/api/v1/clusters/{cluster}/nodes/{node}/usage", VIEWER, of_node).doc(day),

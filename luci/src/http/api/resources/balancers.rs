@@ -24,12 +24,17 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
                 .gives_as::<BalancerBody>("LoadBalancer"),
         ),
         get("/api/v1/clusters/{cluster}/services/{service}/load-balancer/checklist", VIEWER, requirements).doc(
-            says("Check the network requirements of NAT, direct routing and tunnels", 200)
-                .gives_as::<Vec<Requirement>>("LoadBalancerChecklist"),
+            says(
+                "Check whether the network meets the requirements of the load balancer's forwarding method (NAT, \
+                 direct routing or tunneling)",
+                200,
+            )
+            .gives_as::<Vec<Requirement>>("LoadBalancerChecklist"),
         ),
         post("/api/v1/clusters/{cluster}/services/{service}/load-balancer/test", OPERATOR, test).doc(
             says(
-                "Check the real servers now, from all nodes that can run the service; the load balancer is not changed",
+                "Test the real servers of a load balancer now, from every node that can run the service; nothing is \
+                 changed",
                 200,
             )
             .gives_as::<Vec<TestBody>>("LoadBalancerTests"),

@@ -26,24 +26,30 @@ use crate::http::auth::{Route, get, post};
 pub(in crate::http::api) fn routes() -> Vec<Route> {
     vec![
         get("/api/v1/clusters/{cluster}/agents/{kind}", VIEWER, agents).doc(
-            says("List the `resource` or `fence` agents and the nodes that lack them", 200)
-                .gives_as::<Vec<AgentBody>>("Agents"),
+            says(
+                "List the agents of one kind (`resource` or `fence`), and the nodes on which each agent is not \
+                 installed",
+                200,
+            )
+            .gives_as::<Vec<AgentBody>>("Agents"),
         ),
-        get("/api/v1/clusters/{cluster}/agents/{kind}/{name}", VIEWER, agent)
-            .doc(says("Get the parameters and actions of an agent", 200).gives::<AgentSchema>()),
+        get("/api/v1/clusters/{cluster}/agents/{kind}/{name}", VIEWER, agent).doc(
+            says("Get the parameters and actions that a resource agent or fence agent supports", 200)
+                .gives::<AgentSchema>(),
+        ),
         get("/api/v1/clusters/{cluster}/resources", VIEWER, shared_resources).doc(
             says("List shared resources and the services that use them", 200)
                 .gives_as::<Vec<SharedResource>>("SharedResources"),
         ),
         post("/api/v1/clusters/{cluster}/resources/check", ADMINISTRATOR, check).doc(
-            says("Check the parameters of a resource, also with its agent", 200)
+            says("Validate the parameters of a resource, both in luci and with the resource agent on the nodes", 200)
                 .takes::<ResourceCheck>()
                 .gives_as::<AgentValidationBody>("AgentWord"),
         ),
         get("/api/v1/clusters/{cluster}/services/{service}/resources", VIEWER, resources)
             .doc(says("Get the resource tree of a service", 200).gives::<ServiceTree>()),
         post("/api/v1/clusters/{cluster}/services/{service}/resources", ADMINISTRATOR, change).doc(
-            says("Apply a list of changes to the resource tree as one version", 201)
+            says("Change the resource tree of a service, and save the changes as one new configuration version", 201)
                 .takes::<TreeChanges>()
                 .gives_as::<ChangedBody>("Changed"),
         ),

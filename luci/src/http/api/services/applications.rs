@@ -29,30 +29,44 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
     let starts = |summary| says(summary, 202).gives::<ReviewedTask>();
     let reviews = |summary| says(summary, 200).gives::<Review>();
     vec![
-        post("/api/v1/clusters/{cluster}/application-review", ADMINISTRATOR, review_application)
-            .doc(reviews("Check a Compose project on the nodes; nothing is changed").takes::<NewApplication>()),
-        post("/api/v1/clusters/{cluster}/applications", ADMINISTRATOR, add_application)
-            .doc(starts("Make a Compose project a service; the response names the task").takes::<NewApplication>()),
-        post("/api/v1/clusters/{cluster}/services/{service}/application/update", ADMINISTRATOR, update)
-            .doc(starts("Give a Compose application new images, or its former ones").takes::<ApplicationUpdate>()),
+        post("/api/v1/clusters/{cluster}/application-review", ADMINISTRATOR, review_application).doc(
+            reviews("Check whether the nodes can run a Docker Compose project as a service; nothing is changed")
+                .takes::<NewApplication>(),
+        ),
+        post("/api/v1/clusters/{cluster}/applications", ADMINISTRATOR, add_application).doc(
+            starts("Add a Docker Compose project to the cluster as a service; returns the task ID")
+                .takes::<NewApplication>(),
+        ),
+        post("/api/v1/clusters/{cluster}/services/{service}/application/update", ADMINISTRATOR, update).doc(
+            starts("Update a Compose application to new container images, or roll it back to the previous images")
+                .takes::<ApplicationUpdate>(),
+        ),
         post("/api/v1/clusters/{cluster}/services/{service}/application/remove", ADMINISTRATOR, remove_application)
-            .doc(starts("Hand an application back to plain Compose on one node").takes::<ApplicationRemoval>()),
+            .doc(
+                starts(
+                    "Remove an application from the cluster, and leave it on one node as an ordinary Docker Compose \
+                 project",
+                )
+                .takes::<ApplicationRemoval>(),
+            ),
         get("/api/v1/clusters/{cluster}/services/{service}/containers", VIEWER, containers)
-            .doc(says("List the containers on the owner of a service", 200).gives::<Containers>()),
+            .doc(says("List the containers of a service on the node that runs it", 200).gives::<Containers>()),
         get(
             "/api/v1/clusters/{cluster}/services/{service}/containers/{container}",
             AccessRule::Service(Role::Operator),
             log,
         )
-        .doc(says("Get a container with the end of its log", 200).gives::<ContainerStatus>()),
-        post("/api/v1/clusters/{cluster}/folder-review", ADMINISTRATOR, review_folder)
-            .doc(reviews("Check the nodes for a replicated folder; nothing is changed").takes::<NewFolder>()),
+        .doc(says("Get the status of a container and the last lines of its log", 200).gives::<ContainerStatus>()),
+        post("/api/v1/clusters/{cluster}/folder-review", ADMINISTRATOR, review_folder).doc(
+            reviews("Check whether a replicated folder can be created on the nodes; nothing is changed")
+                .takes::<NewFolder>(),
+        ),
         post("/api/v1/clusters/{cluster}/folders", ADMINISTRATOR, add_folder)
-            .doc(starts("Add a replicated folder to a service; the response names the task").takes::<NewFolder>()),
+            .doc(starts("Add a replicated folder to a service; returns the task ID").takes::<NewFolder>()),
         post("/api/v1/clusters/{cluster}/folders/{folder}/grow", ADMINISTRATOR, grow_folder)
             .doc(starts("Enlarge a replicated folder while it is in use").takes::<FolderGrowth>()),
         post("/api/v1/clusters/{cluster}/folders/{folder}/remove", ADMINISTRATOR, remove_folder)
-            .doc(starts("End the replication of a folder; one node keeps the files").takes::<FolderRemoval>()),
+            .doc(starts("Stop replicating a folder; one node keeps the files").takes::<FolderRemoval>()),
     ]
 }
 

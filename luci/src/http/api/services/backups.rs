@@ -27,31 +27,41 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
     const OPERATOR: AccessRule = AccessRule::Cluster(Role::Operator);
     let task = |summary| says(summary, 202).gives_as::<StartedTaskBody>("Task");
     vec![
-        get("/api/v1/clusters/{cluster}/services/{service}/backups", VIEWER, show)
-            .doc(says("Get the backups of a database, and the times that can be restored", 200).gives::<Backups>()),
+        get("/api/v1/clusters/{cluster}/services/{service}/backups", VIEWER, show).doc(
+            says(
+                "Get the backup settings and status of a database, and the points in time to which it can be restored",
+                200,
+            )
+            .gives::<Backups>(),
+        ),
         post("/api/v1/clusters/{cluster}/services/{service}/backups/review", ADMINISTRATOR, review).doc(
-            says("Check the nodes and the repository for backups; nothing is changed", 200)
-                .takes::<BackupEntries>()
-                .gives::<Review>(),
+            says(
+                "Check whether the nodes and the backup repository are ready for database backups; nothing is changed",
+                200,
+            )
+            .takes::<BackupEntries>()
+            .gives::<Review>(),
         ),
         post("/api/v1/clusters/{cluster}/services/{service}/backups", ADMINISTRATOR, set)
             .doc(task("Set up or change the backups of a database").takes::<BackupEntries>()),
         post("/api/v1/clusters/{cluster}/services/{service}/backups/remove", ADMINISTRATOR, remove).doc(
-            says("Turn off the backups of a database; the repository stays", 201)
+            says("Turn off the backups of a database without deleting the backup repository", 201)
                 .takes::<DatabaseRemoval>()
                 .gives_as::<ChangedBody>("Changed"),
         ),
         post("/api/v1/clusters/{cluster}/services/{service}/backups/run", OPERATOR, run)
             .doc(task("Make a backup of a database now")),
         post("/api/v1/clusters/{cluster}/services/{service}/restore/review", ADMINISTRATOR, review_restore).doc(
-            says("Check a restore of a database; nothing is changed", 200)
+            says("Check whether a database can be restored to the given point in time; nothing is changed", 200)
                 .takes::<RestoreEntries>()
                 .gives::<RestoreReview>(),
         ),
         post("/api/v1/clusters/{cluster}/services/{service}/restore", ADMINISTRATOR, restore)
             .doc(task("Restore a database to a point in time").takes::<ConfirmedRestore>()),
-        post("/api/v1/clusters/{cluster}/services/{service}/restore/test", ADMINISTRATOR, test)
-            .doc(task("Restore a database into a scratch folder, and record the result").takes::<RestoreEntries>()),
+        post("/api/v1/clusters/{cluster}/services/{service}/restore/test", ADMINISTRATOR, test).doc(
+            task("Test the backups of a database by restoring it into a temporary folder, and record the result")
+                .takes::<RestoreEntries>(),
+        ),
     ]
 }
 

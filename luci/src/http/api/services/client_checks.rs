@@ -22,9 +22,12 @@ const PATH: &str = "/api/v1/clusters/{cluster}/services/{service}/client-checks"
 
 pub(in crate::http::api) fn routes() -> Vec<Route> {
     vec![
-        get(PATH, VIEWER, list).doc(says("List the client checks of a service", 200).gives::<ClientChecks>()),
+        get(PATH, VIEWER, list).doc(
+            says("List the client checks of a service, which test it by connecting as a client would", 200)
+                .gives::<ClientChecks>(),
+        ),
         post(PATH, ADMINISTRATOR, change).doc(
-            says("Add, change or remove client checks as one version", 201)
+            says("Add, change or remove client checks, and save the changes as one new configuration version", 201)
                 .takes::<ClientCheckChanges>()
                 .gives_as::<ChangedBody>("Changed"),
         ),

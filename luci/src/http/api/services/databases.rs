@@ -33,36 +33,41 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
     let changes = |summary| says(summary, 201).gives_as::<ChangedBody>("Changed");
     vec![
         post("/api/v1/clusters/{cluster}/database-review", ADMINISTRATOR, review).doc(
-            says("Check the nodes for a replicated database; nothing is changed", 200)
+            says("Check whether the nodes can run a new replicated database; nothing is changed", 200)
                 .takes::<NewDatabase>()
                 .gives::<Review>(),
         ),
         post("/api/v1/clusters/{cluster}/databases", ADMINISTRATOR, create).doc(
-            says("Add a replicated database; the response names the task", 202)
-                .takes::<NewDatabase>()
-                .gives::<DatabaseTask>(),
+            says("Add a replicated database; returns the task ID", 202).takes::<NewDatabase>().gives::<DatabaseTask>(),
         ),
         get("/api/v1/clusters/{cluster}/services/{service}/database", VIEWER, show)
             .doc(says("Get the options and server settings of a database", 200).gives::<ConfiguredDatabase>()),
         post("/api/v1/clusters/{cluster}/services/{service}/database", ADMINISTRATOR, change)
             .doc(changes("Change the options and server settings of a database").takes::<DatabaseChange>()),
         post("/api/v1/clusters/{cluster}/services/{service}/database/remove", ADMINISTRATOR, remove)
-            .doc(changes("Remove a database from the cluster; its data stays").takes::<DatabaseRemoval>()),
-        post("/api/v1/clusters/{cluster}/services/{service}/database/add-copy", ADMINISTRATOR, add_copy)
-            .doc(changes("Check a node, and give it a replica of a database").takes::<NewCopy>()),
+            .doc(changes("Remove a database from the cluster without deleting its data").takes::<DatabaseRemoval>()),
+        post("/api/v1/clusters/{cluster}/services/{service}/database/add-copy", ADMINISTRATOR, add_copy).doc(
+            changes("Add a database replica on a node, after checking that the node can run it").takes::<NewCopy>(),
+        ),
         post("/api/v1/clusters/{cluster}/services/{service}/database/remove-copy", ADMINISTRATOR, remove_copy)
-            .doc(changes("Remove the replica of a database on a node").takes::<CopyRemoval>()),
-        post("/api/v1/clusters/{cluster}/services/{service}/database/rolling-restart", ADMINISTRATOR, restart)
-            .doc(says("Restart the instances of a database one by one", 202).gives_as::<StartedTaskBody>("Task")),
+            .doc(changes("Remove a database replica from a node").takes::<CopyRemoval>()),
+        post("/api/v1/clusters/{cluster}/services/{service}/database/rolling-restart", ADMINISTRATOR, restart).doc(
+            says("Restart the primary and the replicas of a database, one at a time", 202)
+                .gives_as::<StartedTaskBody>("Task"),
+        ),
         post(
             "/api/v1/clusters/{cluster}/services/{service}/database/actions/{action}",
             AccessRule::Service(Role::Operator),
             repair,
         )
         .doc(
-            says("Run `rebuild-copy`, or as an administrator `discard-data`, `accept-loss` or `start-empty`", 202)
-                .takes::<DatabaseRepair>()
-                .gives_as::<ActionBody>("Request"),
+            says(
+                "Repair a database with the action `rebuild-copy`, `discard-data`, `accept-loss` or `start-empty`; \
+                 the last three require the administrator role",
+                202,
+            )
+            .takes::<DatabaseRepair>()
+            .gives_as::<ActionBody>("Request"),
         ),
     ]
 }

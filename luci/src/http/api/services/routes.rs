@@ -29,14 +29,20 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
                 .gives_as::<ChangedBody>("Changed"),
         ),
         post("/api/v1/clusters/{cluster}/services/{service}/copy", ADMINISTRATOR, copy).doc(
-            says("Add a disabled copy of a service", 201).takes::<ServiceCopy>().gives_as::<ChangedBody>("Changed"),
+            says("Copy a service under a new name; the copy is disabled at first", 201)
+                .takes::<ServiceCopy>()
+                .gives_as::<ChangedBody>("Changed"),
         ),
         put("/api/v1/clusters/{cluster}/services/{service}/tags", ADMINISTRATOR, set_tags)
             .doc(says("Replace the tags of a service", 201).takes::<ServiceTags>().gives_as::<ChangedBody>("Changed")),
         post("/api/v1/clusters/{cluster}/service-actions/{action}", AccessRule::SomeServices(Role::Operator), act).doc(
-            says("Run an action on several services; each has its own result", 200)
-                .takes::<ServiceSelection>()
-                .gives_as::<Vec<ServiceResult>>("ServiceResults"),
+            says(
+                "Run an action on several services, selected by name or by tag; returns a separate result for each \
+                 service",
+                200,
+            )
+            .takes::<ServiceSelection>()
+            .gives_as::<Vec<ServiceResult>>("ServiceResults"),
         ),
     ]
 }

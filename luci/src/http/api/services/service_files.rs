@@ -17,13 +17,25 @@ use crate::http::auth::{Route, get, post};
 
 pub(in crate::http::api) fn routes() -> Vec<Route> {
     vec![
-        get("/api/v1/clusters/{cluster}/services/{service}/files", VIEWER, list)
-            .doc(says("List the synchronized files of a service, and their versions", 200).gives::<FileVersions>()),
+        get("/api/v1/clusters/{cluster}/services/{service}/files", VIEWER, list).doc(
+            says("List the files of a service that are synchronized between the nodes, and their versions", 200)
+                .gives::<FileVersions>(),
+        ),
         post("/api/v1/clusters/{cluster}/services/{service}/files/review", ADMINISTRATOR, compare).doc(
-            says("Compare the files of the nodes; nothing is changed", 200).gives::<Review>().takes::<FileChoice>(),
+            says(
+                "Compare the files of a service across the nodes before you synchronize them; nothing is changed",
+                200,
+            )
+            .gives::<Review>()
+            .takes::<FileChoice>(),
         ),
         post("/api/v1/clusters/{cluster}/services/{service}/files/sync", ADMINISTRATOR, sync).doc(
-            says("Declare files, and give all nodes those of one", 202).gives::<ReviewedTask>().takes::<FileChoice>(),
+            says(
+                "Choose which files of a service are synchronized, and copy them from one node to the other nodes",
+                202,
+            )
+            .gives::<ReviewedTask>()
+            .takes::<FileChoice>(),
         ),
     ]
 }

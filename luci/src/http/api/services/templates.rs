@@ -19,21 +19,26 @@ use crate::http::auth::{AccessRule, Route, get, post};
 pub(in crate::http::api) fn routes() -> Vec<Route> {
     vec![
         post("/api/v1/clusters/{cluster}/template-review", ADMINISTRATOR, review).doc(
-            says("Check a service from a template on all nodes; nothing is changed", 200)
-                .takes_as::<ServiceFromTemplate>("ServiceFromTemplate")
-                .gives_as::<Review>("TemplateReview"),
+            says(
+                "Check whether the nodes can run a service that you want to create from a template; nothing is changed",
+                200,
+            )
+            .takes_as::<ServiceFromTemplate>("ServiceFromTemplate")
+            .gives_as::<Review>("TemplateReview"),
         ),
         post("/api/v1/clusters/{cluster}/template-services", ADMINISTRATOR, create).doc(
-            says("Prepare the nodes and create a service from a template; the response names the task", 202)
+            says("Prepare the nodes and create a service from a template; returns the task ID", 202)
                 .takes_as::<ServiceFromTemplate>("ServiceFromTemplate")
                 .gives_as::<CreatedBody>("TemplateTask"),
         ),
         post("/api/v1/clusters/{cluster}/services/{service}/rehearse", ADMINISTRATOR, rehearse).doc(
-            says("Start a service on each node of its failover domain in turn; the response names the task", 202)
+            says("Test a service by starting it on each node of its failover domain in turn; returns the task ID", 202)
                 .gives_as::<RehearsalBody>("RehearsalTask"),
         ),
-        get("/api/v1/tasks/{task}/login", AccessRule::Task(Role::Administrator), login)
-            .doc(says("Get the password that a template has generated", 200).gives_as::<ServiceLogin>("ServiceLogin")),
+        get("/api/v1/tasks/{task}/login", AccessRule::Task(Role::Administrator), login).doc(
+            says("Get the password that this task generated when it created a service from a template", 200)
+                .gives_as::<ServiceLogin>("ServiceLogin"),
+        ),
     ]
 }
 

@@ -326,7 +326,7 @@ fn member_that_has_lost_its_address_is_named() {
     all[0].addresses[0].local = false;
     assert_eq!(
         first(&seen_by(1, all)).problem.as_str(),
-        "The address 10 of node1 is not configured on any of its network interfaces.0.0.1."
+        "The address 10.0.0.1 of node1 is not configured on any of its network interfaces."
     );
 }
 

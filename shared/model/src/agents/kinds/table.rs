@@ -42,7 +42,8 @@ const DEVICE: Attribute = same("device")
     .unique()
     .effect("A block device, or LABEL=… or UUID=… of the file system.")
     .example("/dev/vg0/data");
-const FSTYPE: Attribute = same("fstype").effect("Default: detected automatically.").example("ext4");
+const FSTYPE: Attribute =
+    same("fstype").effect("The file system type. Default: detected automatically.").example("ext4");
 const MOUNT_OPTIONS: Attribute = same("options").example("noatime");
 const FSID: Attribute =
     known("fsid").effect("The ID that identifies the file system to NFS clients. Default: derived from the path.");
@@ -52,7 +53,7 @@ const HOME: Attribute = same("home").required().path();
 /// The agent kills processes by default; RHEL 6 did not.
 const DO_NOT_KILL: &[(&str, &str)] = &[("force_unmount", "false")];
 const FORCE_UNMOUNT: Attribute = attribute("force_unmount", AttributeMapping::Truth("force_unmount"))
-    .effect("Kill processes that use the file system.");
+    .effect("Kill any processes that still use the file system when it has to be unmounted.");
 
 /// The read test and the write test of RHEL 6. The runner performs them.
 const READ_AND_WRITE_TESTS: &[(u32, u64)] = &[(10, 30_000), (20, 60_000)];
@@ -87,7 +88,7 @@ pub const KINDS: &[ResourceKind] = &[
             composed("address")
                 .required()
                 .unique()
-                .effect("Floating IP address, optionally with prefix length: 192.0.2.10/24.")
+                .effect("The floating IP address, optionally with a prefix length, for example 192.0.2.10/24.")
                 .example("10.0.0.10/24"),
             known("name"),
             known("family"),
@@ -160,7 +161,11 @@ pub const KINDS: &[ResourceKind] = &[
         attributes: &[
             NAME.required(),
             composed("type").required().example("Dummy"),
-            composed("provider").effect("Default: heartbeat.").example("heartbeat"),
+            composed("provider")
+                .effect(
+                    "The provider of the agent, which is its directory in /usr/lib/ocf/resource.d. Default: heartbeat.",
+                )
+                .example("heartbeat"),
         ],
         free_attributes: true,
         ..BASE
@@ -179,7 +184,8 @@ pub const KINDS: &[ResourceKind] = &[
                 )
                 .example("ocf:heartbeat:pgsql"),
             composed("primaries").holds(Values::Words(&["1", "all"])).effect(
-                "The number of primaries (default: 1). With all, the service must be set to run on every node.",
+                "How many instances are promoted to primary. If you choose all, the service must be set to run on \
+                 every node. Default: 1.",
             ),
         ],
         free_attributes: true,
@@ -193,11 +199,10 @@ pub const KINDS: &[ResourceKind] = &[
         // ldirectord reloads a changed file automatically.
         attributes: &[
             NAME.required(),
-            same("config")
-                .required()
-                .reloads()
-                .holds(Values::Lines)
-                .effect("The virtual services and their real servers. ldirectord reads changes without a restart."),
+            same("config").required().reloads().holds(Values::Lines).effect(
+                "The contents of ldirectord.cf, which defines the virtual services and their real servers. Changes \
+                 take effect without a restart.",
+            ),
             same("page")
                 .reloads()
                 .holds(Values::Lines)
@@ -272,8 +277,11 @@ pub const KINDS: &[ResourceKind] = &[
             NAME.required(),
             MOUNTPOINT,
             composed("host").required().example("nas.example.com"),
-            composed("export").required().effect("Exported path or share name.").example("/export/data"),
-            composed("fstype").effect("nfs, nfs4 or cifs. Default: nfs.").example("nfs4"),
+            composed("export")
+                .required()
+                .effect("The path that the NFS server exports, or the name of the CIFS share.")
+                .example("/export/data"),
+            composed("fstype").effect("The file system type: nfs, nfs4 or cifs. Default: nfs.").example("nfs4"),
             MOUNT_OPTIONS,
             ignored("no_unmount", "services always unmount the file systems that they mounted").yes_or_no(),
             FORCE_UNMOUNT,
@@ -296,14 +304,17 @@ pub const KINDS: &[ResourceKind] = &[
             same("vg_access_mode")
                 .holds(Values::Words(&["tagging", "system_id", "lvmlockd", "clvmd"]))
                 .effect("How LVM prevents two nodes from using the volume group. Default: tagging."),
-            same("tag").effect("The tag for vg_access_mode=\"tagging\". Default: pacemaker."),
+            same("tag").effect(
+                "The LVM tag that marks the volume group as active on a node. It is used only with \
+                 vg_access_mode=\"tagging\". Default: pacemaker.",
+            ),
             SELF_FENCE,
             NFSLOCK,
         ],
         fixed: &[("vg_access_mode", "tagging"), ("activation_mode", "exclusive")],
         note: Some(
-            "volumes are activated with tags; set volume_list in lvm.conf on every node, or use \
-                vg_access_mode=\"system_id\"",
+            "by default, the cluster uses LVM tags to activate the volumes on only one node; set volume_list in \
+             lvm.conf on every node, or use vg_access_mode=\"system_id\" instead",
         ),
         max_instances: 1,
         ..BASE
@@ -379,7 +390,7 @@ pub const KINDS: &[ResourceKind] = &[
         attributes: &[
             NAME.required(),
             to("config_file", "config").path(),
-            to("url_list", "services").effect("The URLs to serve. Default: ldap:///."),
+            to("url_list", "services").effect("The URLs on which the LDAP server listens. Default: ldap:///."),
             to("slapd_options", "parameters"),
             SHUTDOWN_WAIT,
             SERVICE_NAME,
@@ -399,8 +410,8 @@ pub const KINDS: &[ResourceKind] = &[
             SERVICE_NAME,
         ],
         note: Some(
-            "this starts smb.service; if the unit has another name, use <systemd unit=\"…\">, and another <systemd> \
-                for nmb",
+            "this resource starts only smb.service; to start nmb, or a Samba unit with another name, use a <systemd \
+             unit=\"…\"> resource for each unit",
         ),
         ..BASE
     },
@@ -493,14 +504,14 @@ pub const KINDS: &[ResourceKind] = &[
             NAME.required(),
             to("target", "clientspec")
                 .required()
-                .effect("A host name, a network, a wildcard or a netgroup.")
+                .effect("The clients that may mount the export: a host name, a network, a wildcard or a netgroup.")
                 .example("10.0.0.0/24"),
             to("path", "directory").required().inherits("path").path(),
             known("svcname").inherits_from("service", "name"),
             composed("fsid")
                 .inherits("fsid")
                 .effect("The ID that identifies the file system to NFS clients. Default: derived from the path."),
-            same("options").effect("Export options.").example("rw,sync"),
+            same("options").effect("The NFS export options, as in /etc/exports.").example("rw,sync"),
             ignored("allow_recover", "use __independent_subtree to control recovery"),
             SERVICE_NAME,
             known("use_cache").inherits_from("service", "nfs_client_cache"),
@@ -682,14 +693,15 @@ pub const KINDS: &[ResourceKind] = &[
                 .example("/srv/shop"),
             same("project").effect("The name of the Compose project. Default: the name of its folder."),
             same("store").effect(
-                "The folder that holds the project's volumes, set by ccs --movevolumes. If it is not set, the \
-                     volumes stay in the project directory.",
+                "The folder that holds the project's volumes, set by ccs --movevolumes. If it is not set, or is set \
+                 to none, the volumes stay in the project directory. With none, the cluster does not report that as \
+                 a problem.",
             ),
             same("files").effect(
                 "The Compose files, separated by commas. Default: the files that Compose finds in the project folder.",
             ),
             same("env_files").effect("Files with environment variables, separated by commas. Default: .env."),
-            same("profiles").effect("Separated by commas."),
+            same("profiles").effect("The Compose profiles to enable, separated by commas."),
             same("skip").effect("Services of the Compose file that are never started, separated by commas."),
             same("jobs")
                 .effect("Compose services that run only after an update of the application, separated by commas."),
@@ -705,8 +717,8 @@ pub const KINDS: &[ResourceKind] = &[
                 .reloads()
                 .effect("How long a new container may take to become healthy. Default: 1h."),
             known("local").reloads().effect(
-                "Paths, volumes and addresses that a deployment has added and that are allowed to stay local \
-                     to each node.",
+                "Paths, volumes and addresses that the project uses but that do not move with the service. If you \
+                 add one to the project later, the cluster reports a problem until you list it here.",
             ),
             same("images")
                 .reloads()
@@ -765,9 +777,10 @@ pub const KINDS: &[ResourceKind] = &[
             ignored("tunnelled", "use migrate_options=\"--tunnelled\"").yes_or_no(),
             composed("path")
                 .effect("Directories to search for the virtual machine's XML definition, separated by colons."),
-            same("snapshot")
-                .path()
-                .effect("The virtual machine is saved here when it stops, and restored at the next start."),
+            same("snapshot").path().effect(
+                "The directory in which the virtual machine's state is saved when it stops. The next start resumes \
+                 from that state.",
+            ),
             to("status_program", "monitor_scripts").reloads(),
             composed("hypervisor").holds(Values::Words(&["auto", "qemu", "kvm", "xen"])),
             composed("hypervisor_uri"),

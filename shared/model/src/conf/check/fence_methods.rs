@@ -130,8 +130,8 @@ fn check_methods_switch_off(ctx: &mut Context<'_>) {
                 device,
                 action
             );
-            let hint = "remove the action attribute, or set it to reboot or off; otherwise services can run on two nodes \
-                 at once";
+            let hint = "remove the action attribute, or set it to reboot or off; otherwise services can run on two \
+                nodes at once";
             ctx.error("fence-without-effect", ctx.document.place(first.element), text, hint);
         }
     }
@@ -516,9 +516,9 @@ mod tests {
         );
         let scsi = "<fencedevice name='disks' agent='fence_scsi'/>";
         let fence = method("<device name='disks'/>");
-        let told = [
-            "Warning: fence_scsi cannot fence a, because the node does not register its reservation key with the shared disks",
-        ];
+        let told =
+            ["Warning: fence_scsi cannot fence a, because the node does not register its reservation key with the \
+             shared disks"];
         assert_eq!(said(scsi, &fence, ""), told);
         let registered = |action: &str| format!("{fence}<unfence><device name='disks' {action}/></unfence>");
         assert!(said(scsi, &registered("action='on'"), &registered("")).is_empty());

@@ -421,8 +421,8 @@ mod tests {
             ("", "1:1 / malformed-xml: the file contains no elements | add <cluster name=\"…\" config_version=\"1\">"),
             (
                 "\n&lt;a>",
-                "1:1 / malformed-xml: the file looks like the HTML source of a web page: it contains &lt; instead of < | copy the text \
-                    from the page as the browser shows it",
+                "1:1 / malformed-xml: the file looks like the HTML source of a web page: it contains &lt; instead \
+                 of < | copy the text from the page as the browser shows it",
             ),
             ("<a><b></a>", "1:7 /a/b malformed-xml: expected `</b>`, but `</a>` was found | close <b> first"),
             ("<a>\n<b x='1' x='2'/></a>", "2:10 /a malformed-xml: duplicate attribute x | remove one of them"),

@@ -351,7 +351,7 @@ mod tests {
             ("<service name='d' after='x'/>", "Error: service:x does not exist"),
             ("<service name='d' depend='a x'/>", "Error: service:x does not exist"),
             ("<service name='d' memory='lots'/>", "Error: memory=\"lots\" is not a valid amount"),
-            ("<service name='d'><require attribute='site'/></service>", "Error: <require> needs either"),
+            ("<service name='d'><require attribute='site'/></service>", "Error: <require> must have exactly one"),
             ("<service name='d'><require equals='x'/></service>", "Error: <require> has no attribute attribute"),
             ("<service name='d'><require attribute='x' at_least='y'/></service>", "Error: at_least=\"y\" is not"),
             (
