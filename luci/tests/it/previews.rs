@@ -163,7 +163,7 @@ async fn service_that_the_cluster_would_refuse_is_not_predicted_to_run() {
     let row = [("row", "r1"), ("r1-kind", "ip"), ("r1-a-address", "10.0.0.222")];
     scene.send(add, add, &[&row[..], &[("name", "shop"), ("autostart", "on"), ("save", "draft")]].concat()).await;
     let preview = scene.browser.get(DRAFT).await;
-    assert!(preview.text().contains("10.0.0.222 is the address of node2"), "{}", preview.text());
+    assert!(preview.text().contains("10.0.0.222 is the address of the node node2"), "{}", preview.text());
     assert!(!preview.body.contains("change-service:shop") && !preview.text().contains("/cluster/"));
     assert!(button(&preview, "apply-draft").contains("disabled"));
 }

@@ -245,7 +245,7 @@ async fn preview_creates_nothing_and_names_what_is_missing() {
     for (more, words) in [
         (("data", "folder"), "enter the size of the replicated folder"),
         (("data", "disk"), "enter the path of the shared disk"),
-        (("a-ip-address", "10.0.0.222"), "10.0.0.222 is the address of node2"),
+        (("a-ip-address", "10.0.0.222"), "10.0.0.222 is the address of the node node2"),
     ] {
         let refused = stage.review(&[&app[..], &[more]].concat()).await;
         assert!(refused.status == 422 && refused.text().contains(words), "{}", refused.text());

@@ -195,7 +195,8 @@ impl FirstScreen {
                     .iter()
                     .any(|one| ["loss", "is off", "Discard", "Accept"].iter().any(|words| one.text().contains(words))),
             ),
-            ("no output of agents", !["ERROR", "Failed:", "[emerg]"].iter().any(|mark| text.contains(mark))),
+            ("no output of agents", !["ERROR", "Failed:"].iter().any(|mark| text.contains(mark))),
+            ("a server's error is quoted once at most", text.matches("[emerg]").count() <= 1),
             ("commands are folded", !["ccs -", "clusvcadm", "systemctl", "cat /"].iter().any(|it| text.contains(it))),
             ("a healthy page is calm", !head.has("ok") || count(&|one| one.has("warn") || one.has("bad")) == 0),
             ("risks wait during an outage", !is_outage || !(text.contains("untested") || text.contains("Accept risk"))),
