@@ -90,7 +90,11 @@ impl Engine {
             if from == self.me {
                 self.pending_decisions.hold_back(pending, now.plus_ms(HELD_BACK_MS));
             }
-            let text = sentence!("A decision by {node} was ignored: {why}", node = self.name_of(from), why);
+            let text = sentence!(
+                "A decision made by {node} for the cluster was ignored: {why}",
+                node = self.name_of(from),
+                why
+            );
             self.publish(now, out, Subject::Cluster, FactKind::DecisionIgnored, text);
             if decide.view == self.view_tag && decide.branch != joined_branch(&self.joined) {
                 // A member with another history is in this membership: find out which history continues.

@@ -41,7 +41,8 @@ impl ReplicatedState {
             let Some(seconds) = self.join_delay_s(conf, node) else { continue };
             let name = node_name(conf, node);
             let text = sentence!(
-                "{name} was powered off with the cluster; waiting up to {seconds} s for it to rejoin",
+                "{name} was powered off when the whole cluster was shut down; waiting up to {seconds} s for \
+                     the node to rejoin",
                 name,
                 seconds
             );

@@ -58,8 +58,8 @@ impl ReplicatedState {
                 if let Some(why) = failed {
                     let node = step.name_of(from);
                     let text = sentence!(
-                        "{node} cannot save the record of which nodes are the primary and the replicas of \
-                             database {database}: {why}",
+                        "{node} cannot save the current roles (primary and replicas) of database {database}: \
+                             {why}",
                         node,
                         database,
                         why
@@ -244,13 +244,15 @@ impl ReplicatedState {
         }
         if matches!(command, Command::StartEmpty { .. }) {
             let text = sentence!(
-                "the database can be started empty only while it is waiting because its data is lost, which is \
-                 not the case now; see clustat --why"
+                "starting with an empty database is allowed only when the database cannot start because its \
+                     data is lost; to see its current state, run clustat --why"
             );
             return Some(text).filter(|_| !view.can_start_empty());
         }
         let (Command::RebuildCopy { node: name, .. } | Command::DiscardData { node: name, .. }) = command else {
-            let text = sentence!("accepting data loss would not allow the database to start now; see clustat --why");
+            let text = sentence!(
+                "the database is not waiting for anything that accepting data loss would resolve; see clustat --why"
+            );
             return Some(text).filter(|_| !view.can_accept_loss());
         };
         let Some(node) = conf.node(name).map(|node| node.id).filter(|node| view.is_copy_node(*node)) else {
@@ -264,8 +266,8 @@ impl ReplicatedState {
             Some(sentence!("{name} cannot run services now; check its status with clustat", name))
         } else if matches!(command, Command::RebuildCopy { .. }) && view.needs_discard(node) {
             Some(sentence!(
-                "{name} holds data that may be missing on the primary; back up what you need, then discard the \
-                 data on that node",
+                "{name} holds data that the primary database may not have; back up what you need from that \
+                     node, then discard its data",
                 name
             ))
         } else {

@@ -184,8 +184,8 @@ impl ReplicatedState {
                 }
                 let text = if !conf.needs_fencing() {
                     sentence!(
-                        "{name} stopped responding; its services will fail over unless their IP addresses are \
-                             still reachable on that node",
+                        "{name} stopped responding to the cluster; each of its services will fail over unless \
+                             the node still answers on the IP address of that service",
                         name
                     )
                 } else {

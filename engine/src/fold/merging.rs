@@ -63,14 +63,16 @@ impl ReplicatedState {
         let name = node_name(conf, node);
         let text = if conf.services_without_fencing().next().is_some() {
             sentence!(
-                "During a network split, {node} and the rest of the cluster were each confirmed as powered \
-                     off on the other side; all services that need fencing are being disabled",
+                "During a network split, {node} and the rest of the cluster each received a false \
+                     confirmation that the other side was off. Services may have run on both sides, so all \
+                     services that need fencing are being disabled",
                 node = name
             )
         } else {
             sentence!(
-                "During a network split, {node} and the rest of the cluster were each confirmed as powered \
-                     off on the other side; all services are being disabled",
+                "During a network split, {node} and the rest of the cluster each received a false \
+                     confirmation that the other side was off. Services may have run on both sides, so all \
+                     services are being disabled",
                 node = name
             )
         };

@@ -173,7 +173,7 @@ impl ReplicatedState {
             }
             Command::Relocate { to: None, .. } if self.lacks_replica(conf, service) => refuse(
                 ResultCode::Failure,
-                sentence!("no other instance can be promoted to primary; see clustat --why"),
+                sentence!("no instance of the service on another node can be promoted to primary; see clustat --why"),
             ),
             Command::Relocate { to: None, .. } => self
                 .lack_of_successor(conf, service)

@@ -121,10 +121,11 @@ impl ReplicatedState {
         let node = node_name(conf, id);
         let text = match &obstacle {
             Some(why) => {
-                sentence!("{service} failed its check, but {node} will not be fenced: {why}", service, node, why)
+                sentence!("{service} failed its status check, but {node} will not be fenced: {why}", service, node, why)
             }
             None => sentence!(
-                "{service} failed its check; {node} will be fenced, as the recovery policy of the service requires",
+                "{service} failed its status check; {node} will be fenced, as the recovery policy of the \
+                     service requires",
                 service,
                 node
             ),

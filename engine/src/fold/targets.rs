@@ -33,9 +33,10 @@ impl ReplicatedState {
                     FactSeverity::Info,
                     sentence!("{node} can reach the connectivity target {target} again", node, target = check),
                 ),
-                (false, None) => {
-                    (FactSeverity::Warning, sentence!("{node} does not reach {target}", node, target = check))
-                }
+                (false, None) => (
+                    FactSeverity::Warning,
+                    sentence!("{node} cannot reach the connectivity target {target}", node, target = check),
+                ),
                 (true, Some(_)) => (FactSeverity::Info, sentence!("{check} passes on {node}", check, node)),
                 (false, Some(_)) => (FactSeverity::Info, sentence!("{check} fails on {node}", check, node)),
             };

@@ -32,8 +32,8 @@ impl ReplicatedState {
                 (false, false) => continue,
             };
             let text = sentence!(
-                "{service} was {intent} on {node} during a network split, but is now {state}; {verb} it again \
-                     if it should still be {intent}",
+                "{service} was {intent} on {node} during a network split, but is now {state}; if you want the \
+                     service to be {intent}, {verb} it again",
                 service,
                 intent = word,
                 node,

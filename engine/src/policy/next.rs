@@ -81,8 +81,8 @@ impl PrimaryObstacle {
             }
             Self::OtherLocales => {
                 sentence!(
-                    "the primary database will not move back to {node} until the locale versions on that node \
-                     match those of the current primary",
+                    "the primary database will not move back to {node} until that node has the same version \
+                         of the system locales as the current primary",
                     node
                 )
             }
@@ -118,13 +118,20 @@ impl Wait {
             Self::Successor => {
                 sentence!("waiting until the service's data and container images are available on another node")
             }
-            Self::Upgrade => sentence!("a member runs an older release that does not support this; upgrade it first"),
-            Self::Agents(node) => sentence!("waiting for the resource agents on {node}", node = name(node)),
-            Self::Preparation(node) => sentence!("waiting for {node} to prepare the move", node = name(node)),
+            Self::Upgrade => sentence!(
+                "a node runs an older release of the cluster software that does not support this operation; \
+                 upgrade that node first"
+            ),
+            Self::Agents(node) => sentence!("waiting for the resource agents on {node} to finish", node = name(node)),
+            Self::Preparation(node) => {
+                sentence!("waiting for {node} to prepare the service before it moves there", node = name(node))
+            }
             Self::Reload(node) => sentence!("waiting for rgmanager on {node} to restart", node = name(node)),
-            Self::CatchUp(node) => sentence!("waiting for the instance on {node} to catch up", node = name(node)),
+            Self::CatchUp(node) => {
+                sentence!("waiting for the replica on {node} to catch up with the primary", node = name(node))
+            }
             Self::FitCopy(node, why) => why.sentence(&name(node)),
-            Self::OwnCopies => sentence!("waiting for the nodes to start or stop their instances"),
+            Self::OwnCopies => sentence!("waiting for the nodes to start or stop their instances of the service"),
             Self::PromotionScore => sentence!(
                 "waiting for the resource agent to report which instance can be promoted (its promotion score)"
             ),

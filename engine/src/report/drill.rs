@@ -42,7 +42,10 @@ impl Engine {
             Some((joined, record, owner, joined.conf.service(name)?))
         });
         let Some((joined, record, owner, configured)) = found else {
-            return Err(refuse(sentence!("{service} is not running on exactly one node", service)));
+            return Err(refuse(sentence!(
+                "{service} is either not running, or running on more than one node",
+                service
+            )));
         };
         if record.frozen || joined.state.locked {
             return Err(refuse(sentence!(
@@ -70,8 +73,8 @@ impl Engine {
         let above = path(&configured.tree, &resource.name).unwrap_or_default();
         if resource.isolation.max_failures > 0 || above.iter().any(|part| part.isolation.independent_subtree > 0) {
             return Err(refuse(sentence!(
-                "a failure of {resource} would only be tolerated or repaired locally, without recovering the \
-                     whole service; run the drill on a node instead",
+                "the drill would not test recovery of the whole service, because a failure of {resource} is \
+                     configured to be tolerated or handled separately; run the drill on a node instead",
                 resource = resource.name
             )));
         }

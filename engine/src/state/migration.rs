@@ -28,7 +28,10 @@ impl ReplicatedState {
         if !self.supports(Feature::Migration) {
             return Some((
                 ResultCode::TryAgain,
-                sentence!("a member runs an older release that does not support this; upgrade it first"),
+                sentence!(
+                    "a node runs an older release of the cluster software that does not support this operation; \
+                     upgrade that node first"
+                ),
             ));
         }
         if !eligible_nodes.contains(&to) {

@@ -106,7 +106,8 @@ impl ReplicatedState {
         let service = before.keys().chain(after.keys()).find(|name| before.get(*name) != after.get(*name))?;
         Some((
             sentence!(
-                "cannot change require_fencing or the resources of {service}: {node} may still be running",
+                "cannot change the resources or the require_fencing setting of {service} while {node} is \
+                     unreachable, because that node may still be running",
                 service,
                 node
             ),

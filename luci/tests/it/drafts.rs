@@ -145,7 +145,7 @@ async fn outdated_draft_is_predicted_as_after_its_update() {
 
     let review = anna.get(DRAFT).await.text();
     assert!(review.contains("Version 3: changed outside luci") && !review.contains("draft removes"), "{review}");
-    let effect = review.split_once("After the update to version 3:").expect("a prediction").1;
+    let effect = review.split_once("After your draft is updated to configuration version 3:").expect("a prediction").1;
     assert!(effect.contains("mail") && !effect.contains("Removed"), "{effect}");
     done(&mut anna, DRAFT, "/clusters/alpha/draft/move", &[]).await;
     done(&mut anna, DRAFT, "/clusters/alpha/draft/apply", &[]).await;

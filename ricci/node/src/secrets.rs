@@ -175,7 +175,9 @@ pub fn findings(secrets: &Secrets, document: &Document) -> Vec<Finding> {
             rule: "secret-missing".into(),
             severity: Severity::Warning,
             text: sentence!("the secret {name} is missing on this node", name).into(),
-            hint: "luci copies the secret from another node if one has it; otherwise, enter the password again".into(),
+            hint: "if another node has this stored password, luci copies it automatically; otherwise, enter the \
+                 password again"
+                .into(),
             place: found.place,
         }
     };

@@ -114,7 +114,8 @@ fn require_mark(application: &Application, mark: Option<String>) -> Result<(), A
     }
     let directory = &application.directory;
     Err(ApiError::refused(sentence!(
-        "{directory} is not the same folder on all nodes; mount it on each, or let the cluster replicate it",
+        "{directory} is not shared by all nodes; mount the same shared folder there on every node, or let the \
+             cluster replicate the folder",
         directory
     )))
 }
@@ -122,7 +123,8 @@ fn require_mark(application: &Application, mark: Option<String>) -> Result<(), A
 fn require_store_mark(application: &Application, mark: &str) -> Result<(), ApiError> {
     match application.store_path().zip(store::mark_file(application)) {
         Some((store, file)) if !has_mark(&file, mark) => Err(ApiError::refused(sentence!(
-            "{store} is not the same folder on all nodes; use store=PATH to enter a folder that all nodes mount",
+            "{store} is not shared by all nodes; use store=PATH to choose a folder for the Docker volumes \
+                 that is mounted on every node",
             store
         ))),
         _ => Ok(()),
@@ -141,8 +143,8 @@ fn require_store(conf: Option<&Conf>, application: &Application) -> Result<(), A
     if all.any(|it| it.project == application.project && it.store_path() != application.store_path()) {
         let name = &application.project;
         return Err(ApiError::refused(sentence!(
-            "{name} keeps its volumes in a separate folder (store), which this version of luci or ccs does not \
-             support; upgrade luci or ccs first",
+            "this version of luci or ccs does not support the store setting, with which {name} keeps its \
+                 Docker volumes in a separate folder; upgrade luci or ccs first",
             name
         )));
     }
@@ -224,7 +226,7 @@ async fn fetch(
     if !compose::has_other_images(application) {
         images::unpin_others(application, &[application.tags(), tags_in_use(conf)].concat()).await?;
     }
-    Ok(if has_copied { sentence!("images copied") } else { sentence!("the node has all images") })
+    Ok(if has_copied { sentence!("images copied") } else { sentence!("the node has all container images") })
 }
 
 /// With the volumes of the pinned images.

@@ -68,7 +68,8 @@ pub(crate) async fn put(app: &App, who: &str, key: &CorosyncKey) -> Result<(), A
         return Err(ApiError::new(
             ProblemCode::ClusterRunning,
             sentence!(
-                "The cluster is running on {hostname} with another key. Stop it there first, then try again",
+                "The cluster is running on {hostname} with a different corosync key. Stop the cluster \
+                     software on that node first, then try again",
                 hostname = app.hostname
             ),
         ));

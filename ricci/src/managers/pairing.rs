@@ -63,8 +63,8 @@ async fn prove(app: &App, request: PairRequest) -> Result<Result<(), String>, Ap
             Ok(if taken {
                 Ok(())
             } else {
-                Err("it is unknown, already used or older than 15 minutes; create a new one with `ricci token` on the \
-                    node"
+                Err("the token is unknown, already used or older than 15 minutes; create a new one with `ricci \
+                     token` on the node"
                     .into())
             })
         }

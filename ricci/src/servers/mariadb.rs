@@ -84,7 +84,10 @@ pub(super) async fn prepare_data(account: Option<&Credentials>) -> Result<(), Ap
     let directory = path.display().to_string();
     if !path.join("mysql").exists() {
         if !disk::is_unused(path) {
-            return Err(ApiError::refused(sentence!("{directory} contains no database; use an empty disk", directory)));
+            return Err(ApiError::refused(sentence!(
+                "{directory} is not empty, but contains no database; use an empty disk",
+                directory
+            )));
         }
         let place = format!("--datadir={directory}");
         programs::run("mariadb-install-db", &["--user=mysql", "--skip-test-db", &place]).await?;
@@ -101,7 +104,8 @@ pub(super) async fn prepare_data(account: Option<&Credentials>) -> Result<(), Ap
     let ended = programs::feed(server(), &arguments, &statements, password).await?;
     match ended.stderr.lines().find_map(|line| line.strip_prefix("ERROR: 1644")?.split_once("passwordless:")) {
         Some((_, accounts)) => Err(ApiError::refused(sentence!(
-            "MariaDB is not opened to the network, because these accounts have no password: {accounts}",
+            "MariaDB was not made accessible over the network, because these accounts have no password: \
+                 {accounts}",
             accounts
         ))),
         None if ended.is_success() => Ok(()),

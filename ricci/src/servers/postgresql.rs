@@ -161,7 +161,10 @@ pub(super) async fn prepare_data(unit: &str, setup: &Setup, account: Option<&Cre
     if !directory.join("PG_VERSION").exists() {
         if !disk::is_unused(&directory) || !Path::new("/usr/bin/postgresql-setup").exists() {
             let directory = directory.display().to_string();
-            return Err(ApiError::refused(sentence!("{directory} contains no database; use an empty disk", directory)));
+            return Err(ApiError::refused(sentence!(
+                "{directory} is not empty, but contains no database; use an empty disk",
+                directory
+            )));
         }
         programs::run("postgresql-setup", &["--initdb", "--unit", unit.trim_end_matches(".service")]).await?;
     }

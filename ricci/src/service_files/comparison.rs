@@ -153,7 +153,8 @@ pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: ScanTrigger)
             files = file_list(&paths)
         ),
         remedy: sentence!(
-            "Synchronize the files. If the difference is intended, add the comment node-specific to the file."
+            "Synchronize the files between the nodes. If a file is meant to differ, add a comment with the \
+                 word node-specific to that file."
         )
         .with_command(sentence!("To use the files of {from}, run:", from = owner), source_command(&ctx.name, &source)),
         source: Some(source),
@@ -180,7 +181,11 @@ async fn look_beyond_settings(
         let details = those(found, &[DifferenceKind::Details]);
         skipped.extend((!details.is_empty()).then(|| {
             let files = file_list(&details);
-            sentence!("whether the different keys, binary contents or permissions in {files} affect the service", files)
+            sentence!(
+                "whether it matters to the service that {files} differ between the nodes in keys, binary contents \
+                 or permissions",
+                files
+            )
         }));
         return Ok(ScanResponse::Compared { skipped });
     }
@@ -196,8 +201,8 @@ async fn look_beyond_settings(
             files = file_list(&Vec::from_iter(differing.into_keys()))
         ),
         remedy: sentence!(
-            "Install the same release on both nodes. If the programs are in a small folder without data, the \
-                 cluster can synchronize that folder instead."
+            "Install the same version of the software on both nodes. Alternatively, if the programs are in a \
+                 small folder that contains no data, let the cluster synchronize that folder."
         )
         .with_command(sentence!("To use the files of {from}, run:", from = owner), source_command(&ctx.name, &source)),
         source: Some(source),

@@ -18,8 +18,8 @@ pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan,
     let name = ctx.name.bare();
     let files = file_list(&plan.held);
     let mut cause = sentence!(
-        "The settings of {name} on {node} differ from those on {owner} in files that are not copied because \
-             they contain a node name or address: {files}",
+        "Some configuration files of {name} are not synchronized, because they contain a node name or \
+             address. Their settings differ between {node} and {owner}: {files}",
         node,
         name,
         owner,
@@ -36,8 +36,8 @@ pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan,
     let absent: Vec<String> = plan.held.iter().filter(|path| !version.tree.contains_key(*path)).cloned().collect();
     if !absent.is_empty() {
         let remedy = sentence!(
-            "{owner} does not have {files}. Create each file there, delete it on {node}, or add the comment \
-                 node-specific to the file.",
+            "{owner} does not have {files}. Create each file there, delete it on {node}, or mark it as local \
+                 with a comment that contains the word node-specific.",
             owner,
             files = file_list(&absent),
             node
@@ -50,7 +50,8 @@ pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan,
         false => FileSource { also, version: version.id().to_string(), ..FileSource::of(node) },
     };
     let remedy = sentence!(
-        "Make the change on both nodes. If the difference is intended, add the comment node-specific to the file."
+        "Make the same change to the file on both nodes. If the file is meant to differ, add a comment with \
+             the word node-specific to it."
     )
     .with_command(sentence!("To copy these files unchanged anyway, run:"), source_command(&ctx.name, &source));
     ScanResponse::Problem { cause, remedy, source: Some(source) }

@@ -242,8 +242,10 @@ impl Context {
     pub(super) async fn test(&self) -> Result<Vec<Text>> {
         match self.app.rgmanager.ask(&SocketRequest::TestFiles { service: self.name.clone() }, TEST_WAIT).await {
             Ok(Reply::Failures { failures: Some(failures) }) => Ok(failures),
-            Err(SocketError::Told(what)) => Err(sentence!("the test of the files did not check {what}", what)),
-            _ => Err(sentence!("the test of the files returned no result")),
+            Err(SocketError::Told(what)) => {
+                Err(sentence!("the test of the synchronized files did not check {what}", what))
+            }
+            _ => Err(sentence!("the test of the synchronized files returned no result")),
         }
     }
 }

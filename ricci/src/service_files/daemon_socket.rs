@@ -33,7 +33,9 @@ pub(crate) async fn listen(app: Arc<App>) {
 /// The look continues if its caller gives up, so that no change stays unfinished.
 pub(super) async fn look(app: Arc<App>, look: ScanRequest) -> ScanResponse {
     let work = tokio::spawn(async move { Box::pin(by_role(&app, look)).await.unwrap_or_else(ScanResponse::Unchecked) });
-    work.await.unwrap_or_else(|_| ScanResponse::Unchecked(model::sentence!("the test of the files returned no result")))
+    work.await.unwrap_or_else(|_| {
+        ScanResponse::Unchecked(model::sentence!("the test of the synchronized files returned no result"))
+    })
 }
 
 async fn by_role(app: &Arc<App>, ScanRequest { service, occasion }: ScanRequest) -> Result<ScanResponse> {

@@ -136,8 +136,8 @@ pub(super) fn problem(replica: &mut Replica, ctx: &Context) -> Result<Option<Sca
     // The remaining changes may be harmless, and the replaced version would undo the correction.
     if replica.is_edited_since(&fallback, &disk)? {
         let cause = sentence!(
-            "After a failed start on {node}, the cluster went back to version {id} of the files of {name}, \
-                 and your changes to {files} are still missing",
+            "{name} failed to start on {node}, so the cluster went back to version {id} of its synchronized \
+                 files. Your changes to {files} have not been applied again since then",
             node = ctx.me,
             name = ctx.name.bare(),
             id = fallback.used,
@@ -148,7 +148,7 @@ pub(super) fn problem(replica: &mut Replica, ctx: &Context) -> Result<Option<Sca
             folder,
             node = ctx.me
         )
-        .with_command(sentence!("To discard them, run:"), keep);
+        .with_command(sentence!("To discard your changes, run:"), keep);
         return Ok(Some(ScanResponse::Problem { cause, remedy, source: None }));
     }
     let cause = sentence!(
@@ -166,6 +166,6 @@ pub(super) fn problem(replica: &mut Replica, ctx: &Context) -> Result<Option<Sca
         node = ctx.me
     )
     .with_command(sentence!("To restore your changes without correcting them, run:"), restore)
-    .with_command(sentence!("To discard them, run:"), keep);
+    .with_command(sentence!("To discard your changes, run:"), keep);
     Ok(Some(ScanResponse::Problem { cause, remedy, source: None }))
 }

@@ -73,8 +73,9 @@ fn unsettled(replica: &mut Replica, ctx: &Context) -> Result<(ScanResponse, bool
             files = file_list(&plan.take)
         );
         let source = FileSource { version: id, ..FileSource::of(owner) };
-        let remedy = sentence!("Get the newer files, then reload the server.")
-            .with_command(sentence!("Run:"), source_command(&ctx.name, &source));
+        let remedy =
+            sentence!("Copy the newer files to the node that runs the service, then reload the server program.")
+                .with_command(sentence!("Run:"), source_command(&ctx.name, &source));
         return Ok((ScanResponse::Problem { cause, remedy, source: Some(source) }, has_conflict));
     }
     let has_conflict = has_conflict && !plan.take.is_empty();
@@ -134,7 +135,8 @@ async fn look_at_edits(
             node,
             why
         ),
-        remedy: sentence!("Remove the cause.").with_command(sentence!("If the files are right, run:"), command),
+        remedy: sentence!("Remove the cause.")
+            .with_command(sentence!("If the files are correct and you want to copy them anyway, run:"), command),
         source: None,
     })
 }
@@ -147,12 +149,13 @@ fn of_restless(ctx: &Context, paths: &[String]) -> ScanResponse {
     let files = file_list(paths);
     ScanResponse::Problem {
         cause: sentence!(
-            "These files of {name} are not copied, because they change constantly on {node}: {files}",
+            "These files of {name} are not copied to the failover nodes, because they change constantly on \
+                 {node}: {files}",
             name,
             node,
             files
         ),
-        remedy: sentence!("The other files are copied.").with_command(
+        remedy: sentence!("All other files of the service are still synchronized.").with_command(
             sentence!("If the server itself writes these files, exclude them by running:"),
             format!("{} except={}", sync_command(&ctx.name, node), shell_word(&except)),
         ),
@@ -178,7 +181,7 @@ async fn record(ctx: &Context, memory: &mut ScanHistory, candidate: Candidate, o
         return Err(why);
     }
     if let Some(failure) = ctx.test().await?.first() {
-        let why = sentence!("they fail a check: {failure}", failure);
+        let why = sentence!("the changed files fail a test: {failure}", failure);
         memory.rejected = Some((tree, why.clone(), Instant::now()));
         return Err(why);
     }

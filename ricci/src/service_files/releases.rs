@@ -95,7 +95,7 @@ pub(super) async fn compare(ctx: &Context, owner: &NodeName) -> Result<ReleaseCo
     if !large_targets.is_empty() {
         let files = file_list(&large_targets);
         found.skipped.push(sentence!(
-            "{files} (the targets of symbolic links), because the comparison has reached its limits",
+            "{files} (the targets of symbolic links), because they contain too much to compare between the nodes",
             files
         ));
     }

@@ -39,7 +39,7 @@ pub(super) async fn fetch(
     if let Some(version) = offer.version.take() {
         memory.offered = None;
         if !version.fits(&ctx.files) {
-            return Err(sentence!("cluster.conf on {node} lists different paths to synchronize", node));
+            return Err(sentence!("cluster.conf on {node} has a different list of paths to synchronize", node));
         }
         let wanted = Arc::clone(&version);
         ctx.replica(move |replica, _| {
@@ -88,7 +88,7 @@ async fn write_unless_worse(ctx: &Context, taking: &IncomingVersion, adopts: boo
             failures = Box::pin(write_and_test(ctx, taking.clone(), adopts, &before)).await?;
         }
     }
-    failures.first().map_or(Ok(()), |failure| Err(sentence!("they fail a check: {failure}", failure)))
+    failures.first().map_or(Ok(()), |failure| Err(sentence!("the changed files fail a test: {failure}", failure)))
 }
 
 /// Returns the failures beyond those `before`. Without any, the change is complete.

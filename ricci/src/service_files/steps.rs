@@ -152,7 +152,10 @@ async fn perform(app: &Arc<App>, FilesStep { service, files, action, review }: F
     let begun = Instant::now();
     while action != FilesAction::Keep && ctx.files != files {
         if begun.elapsed() > ACTIVATION_WAIT {
-            return Err(sentence!("cluster.conf on {node} lists different paths to synchronize", node = ctx.me));
+            return Err(sentence!(
+                "cluster.conf on {node} has a different list of paths to synchronize",
+                node = ctx.me
+            ));
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
         ctx = ctx.renewed().await?;
@@ -208,8 +211,9 @@ async fn choose(ctx: &Context, version: Option<String>, also: BTreeSet<String>) 
         let taking = taking.await?;
         if !taking.plan.is_whole() {
             return Err(sentence!(
-                "this version has different settings in files that contain a node name: {files}. Change these \
-                     files manually, or copy them anyway by listing them in also=",
+                "files that contain a node name are not copied automatically, and these have different \
+                     settings in the chosen version: {files}. Change them manually, or copy them anyway by \
+                     listing them in the option also=",
                 files = file_list(&taking.plan.held)
             ));
         }
@@ -222,8 +226,8 @@ async fn choose(ctx: &Context, version: Option<String>, also: BTreeSet<String>) 
 async fn take(ctx: &Context, memory: &mut ScanHistory, from: &NodeName, also: BTreeSet<String>) -> Result<Sentence> {
     require_member(ctx, from)?;
     let offered = Box::pin(standby::fetch(ctx, memory, from)).await?;
-    let (version, offer) =
-        offered.ok_or_else(|| sentence!("cluster.conf on {node} lists different paths to synchronize", node = from))?;
+    let (version, offer) = offered
+        .ok_or_else(|| sentence!("cluster.conf on {node} has a different list of paths to synchronize", node = from))?;
     let names = ctx.node_names(&offer.names);
     let also = FileSet { paths: also, ..FileSet::default() };
     let result = sentence!("{node} now has version {id} of the files", node = ctx.me, id = version.id());
@@ -242,7 +246,7 @@ fn with_written(ctx: &Context, result: Sentence, written: &[String]) -> Sentence
         return result;
     }
     sentence!(
-        "{result}; reload or restart the server there, so that it reads {files}",
+        "{result}; reload or restart the server program on that node, so that it reads {files}",
         result,
         files = file_list(written)
     )

@@ -35,7 +35,10 @@ pub(super) async fn clear(found: &LocalDisk, may_erase: bool) -> Result<(), ApiE
         return Ok(());
     }
     if !may_erase {
-        return Err(refused(&sentence!("the disk {id} contains data; confirm with its ID to erase it", id = disk.id)));
+        return Err(refused(&sentence!(
+            "the disk {id} contains data; to erase it, enter the disk ID as confirmation",
+            id = disk.id
+        )));
     }
     // Without --force, wipefs refuses a device that has come into use since the test.
     for part in &found.parts {

@@ -141,7 +141,10 @@ pub(super) async fn connect(name: &str, discard: bool) -> Result<Sentence, ApiEr
         return Ok(sentence!("DRBD resource {name} connected", name));
     }
     if resource.primary {
-        return Err(refused(&sentence!("this node is using {name}; disable its service first", name)));
+        return Err(refused(&sentence!(
+            "this node is using {name}; first disable the cluster service that it belongs to",
+            name
+        )));
     }
     if resource.condition > Condition::Receiving {
         if resource.condition != Condition::Disconnected {

@@ -77,13 +77,14 @@ pub(super) async fn log_in(
     for map in maps {
         if multipath::queues(&map).await {
             return Ok(sentence!(
-                "logged in to {target}, but multipath queues I/O when {map} is lost; set no_path_retry to fail",
+                "logged in to the iSCSI target {target}, but multipath will queue I/O instead of failing it \
+                     if all paths to {map} are lost; set no_path_retry to fail",
                 target,
                 map
             ));
         }
     }
-    Ok(sentence!("logged in to {target}", target))
+    Ok(sentence!("logged in to the iSCSI target {target}", target))
 }
 
 async fn start_daemon(new_initiator: bool) -> Result<(), ApiError> {
@@ -115,8 +116,9 @@ async fn check_other_portals(portal: &str, target: &str) -> Result<Option<Sessio
     for login in portals::at_boot(target).await {
         if !portals::is_same(&login, portal).await && !multipath::is_running().await {
             return Err(refused(&sentence!(
-                "This node also logs in through {other} at boot, which needs multipath. Start multipathd, or run: \
-                     iscsiadm -m node -T {target} -p {other} -o delete",
+                "At boot, this node also logs in to the iSCSI target through {other}, and two paths to one \
+                     target require multipath. Start multipathd, or remove the other path with: iscsiadm -m node \
+                     -T {target} -p {other} -o delete",
                 other = login.portal,
                 target
             )));

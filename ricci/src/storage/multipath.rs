@@ -51,7 +51,8 @@ pub(super) async fn combine(blocks: &[PathBuf]) -> Result<(), ApiError> {
     let users = claims::users(&new).await.join(", ");
     if !users.is_empty() {
         return Err(refused(&sentence!(
-            "multipath cannot take over a disk that is in use: {users}. Disable its service, then try again.",
+            "multipath cannot take over a disk that is in use: {users}. Disable the cluster service that uses \
+                 the disk, then try again.",
             users
         )));
     }

@@ -111,7 +111,10 @@ pub(super) async fn format(disks: &[String], timeout_s: u64, erase: &[String]) -
         }
         // Databases and encrypted disks can have data without a signature.
         if !erase.contains(id) && !disk::begins_with_zeros(&device).await? {
-            return Err(refused(&sentence!("the disk {id} contains data; confirm with its ID to erase it", id)));
+            return Err(refused(&sentence!(
+                "the disk {id} contains data; to erase it, enter the disk ID as confirmation",
+                id
+            )));
         }
         pending.push((found, device, erase.contains(id)));
     }

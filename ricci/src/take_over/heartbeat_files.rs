@@ -43,7 +43,7 @@ fn read_text(path: &Path, keys: Option<&Metadata>) -> Result<String, ApiError> {
     let file = fs::metadata(path).map_err(|error| ApiError::internal(&error))?;
     if keys.is_some_and(|keys| (keys.dev(), keys.ino()) == (file.dev(), file.ino())) {
         return Err(ApiError::refused(sentence!(
-            "{path} is a link to authkeys; remove the link",
+            "{path} is a link to the Heartbeat key file authkeys, which must stay secret; remove the link",
             path = path.to_string_lossy()
         )));
     }
@@ -87,6 +87,6 @@ mod tests {
         assert!(read_first(&[prefix.path()]).unwrap_err().told().contains("larger than 64 KiB"));
         fs::remove_file(&file).unwrap();
         std::os::unix::fs::symlink("authkeys", &file).unwrap();
-        assert!(read_first(&[prefix.path()]).unwrap_err().told().contains("link to authkeys"));
+        assert!(read_first(&[prefix.path()]).unwrap_err().told().contains("key file authkeys"));
     }
 }

@@ -376,7 +376,7 @@ fn client_checks_follow_the_lines_of_rhel6() {
   Client Check    : http (10.0.0.9:80): unreachable from other nodes
     From node1    : 0.4 ms, 3 s ago
     From node2    : connection refused, 0 s ago
-    Next          : The service is not restarted for this failure.
+    Next          : This failure is only reported and does not restart the service.
 ";
     assert!(long.contains(expected), "{long}");
 }

@@ -185,6 +185,6 @@ async fn many_hung_agents_time_out_within_the_total_limit() {
     let asked: Vec<(&str, &str)> = names.iter().map(|name| (name.as_str(), "")).collect();
     let found = agents.validate(&asked, None).await;
     let last = found.last().unwrap();
-    assert!(last.text.contains("were not validated by their agents within 8s"), "{}", last.text);
+    assert!(last.text.contains("the resource agents did not finish within 8s"), "{}", last.text);
     assert!(found.iter().all(|finding| finding.severity == Severity::Warning));
 }

@@ -52,8 +52,10 @@ pub const ALIVE: Call<(), api::RicciInfo> = Call::new(Get, path::ALIVE);
 pub const PAIR: Call<api::PairRequest, api::PairResponse> =
     Call::new(Post, path::PAIR).server_timeout_s(20).tolerate_stalls();
 pub const UNPAIR: Call<(), ()> = Call::new(Delete, path::PAIR);
-pub const MANAGERS: Call<(), PairedManagers> = Call::new(Get, path::MANAGERS).ability("list or revoke managers");
-pub const REVOKE: Call<Revocation, ()> = Call::new(Post, path::REVOCATIONS).ability("list or revoke managers");
+pub const MANAGERS: Call<(), PairedManagers> =
+    Call::new(Get, path::MANAGERS).ability("list or revoke its pairings with luci and ccs");
+pub const REVOKE: Call<Revocation, ()> =
+    Call::new(Post, path::REVOCATIONS).ability("list or revoke its pairings with luci and ccs");
 pub const ROOT_LOGIN: Call<RootLogin, KeyProof> = Call::new(Post, "/v1/root/login").server_timeout_s(30);
 pub const PEER_ROOT: Call<RootQuestion, KeyProof> = Call::new(Post, "/v1/root/peer");
 pub const PEER_CALL: Call<RootQuestion, KeyProof> = Call::new(Post, "/v1/calls/peer");
@@ -181,7 +183,7 @@ pub const SECRET: Call<(), api::Secret> = Call::new(Get, path::SECRET).ability("
 pub const PUT_SECRET: Call<api::Secret, ()> = Call::new(Put, path::SECRET).ability("store passwords");
 pub const DELETE_SECRET: Call<(), ()> = Call::new(Delete, path::SECRET).ability("store passwords");
 pub const COROSYNC_TIMES: Call<(), api::RunningTimes> =
-    Call::new(Get, path::COROSYNC_TIMES).ability("prepare for work on the network");
+    Call::new(Get, path::COROSYNC_TIMES).ability("prepare for network maintenance");
 pub const COROSYNC_KEY: Call<(), api::CorosyncKey> = Call::new(Get, path::COROSYNC_KEY);
 pub const PUT_COROSYNC_KEY: Call<api::CorosyncKey, ()> =
     Call::new(Put, path::COROSYNC_KEY).server_timeout_s(WITH_SYSTEMD_S).tolerate_stalls();

@@ -69,9 +69,9 @@ fn question(unfenced: &[&str], is_pair: bool, place: SourceLocation) -> Question
         controls.push(Control { key: QUORUM_DEVICE.to_owned(), label, is_switch: false });
     }
     let text = match unfenced {
-        [] => sentence!("How is a failed node fenced if its fence device does not respond?"),
+        [] => sentence!("How should a failed node be fenced if its fence device does not respond?"),
         _ => sentence!(
-            "How is a failed node fenced? No fence device covers {nodes}.",
+            "How should a failed node be fenced? There is no fence device for {nodes}.",
             nodes = short(&unfenced.join(", "))
         ),
     };

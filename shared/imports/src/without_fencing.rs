@@ -56,7 +56,7 @@ fn skip_fencing(conf: &mut Conf, is_wanted: impl Fn(&ServiceName) -> bool) -> BT
 fn follows_fenced_service(conf: &Conf, service: &Service) -> Option<Sentence> {
     let mut earlier = service.rules.after.iter().filter_map(|name| conf.service(name));
     let other = earlier.find(|other| !other.copies && !other.skips_fencing)?;
-    Some(sentence!("it is tied to {other}, which needs fencing", other = other.name))
+    Some(sentence!("it is linked by a rule to {other}, and that service needs fencing", other = other.name))
 }
 
 /// Whether the answer `without-fencing=yes` would let the cluster do without fence methods.
@@ -94,7 +94,7 @@ pub(crate) fn offer(
     let wanted = wanted(&conf, answers, place, report);
     for (service, why) in skip_fencing(&mut conf, |name| wanted.contains(name)) {
         let text = sentence!("{service} needs fencing: {why}", service = short(service.bare()), why);
-        report.warning(place, "fencing-required", text, "it fails over only if its node can be fenced");
+        report.warning(place, "fencing-required", text, "the service fails over only if its node can be fenced");
     }
     let edit = |name: &ServiceName| Edit::SetService {
         name: name.clone(),
@@ -126,7 +126,7 @@ fn wanted(conf: &Conf, answers: &Answers, place: SourceLocation, report: &mut Re
                 "{service} still requires fencing, because it does not start automatically and may be incomplete",
                 service = short(service.name.bare())
             );
-            let hint = sentence!("if it has no shared data, answer {key} with yes", key);
+            let hint = sentence!("if the service has no shared data, answer the import question {key} with yes", key);
             report.warning(place, "fencing-required", text, hint);
         } else {
             wanted.push(service.name.clone());
@@ -145,8 +145,9 @@ fn question(qualified: &[ServiceName], answers: &Answers, place: SourceLocation)
     };
     let own = qualified.iter().map(own).filter(|own| qualified.len() > 1 || answers.text(&own.key).is_some());
     let text = sentence!(
-        "May {services} fail over without fencing? The files show no shared data. While the nodes are cut off from \
-         each other, a server and its jobs can run on both, each with its own local data.",
+        "Should {services} be allowed to fail over without fencing? The imported files show no shared data, \
+             but while the nodes cannot reach each other, the same server program and its jobs can run on both \
+             nodes, each with its own local data.",
         services
     );
     Question {

@@ -90,8 +90,10 @@ impl AdmissionState<'_> {
                 refused(ResultCode::InvalidOperation, text)
             }
             Command::Restart { .. } if self.has_copies => {
-                let text =
-                    sentence!("the service runs on every node of its failover domain; disable and enable it instead");
+                let text = sentence!(
+                    "a service that runs on every node of its failover domain cannot be restarted; disable it \
+                         and then enable it"
+                );
                 refused(ResultCode::InvalidOperation, text)
             }
             Command::Enable { .. } => self.admit_enable(),
@@ -108,7 +110,10 @@ impl AdmissionState<'_> {
                 }
                 ServiceState::Disabled if self.request.is_none() && self.is_stuck => refused(
                     ResultCode::Failure,
-                    sentence!("the service is disabled but may still run; disable it again instead"),
+                    sentence!(
+                        "the service is disabled, but some of its resources may still be running; disable it \
+                         again to stop them"
+                    ),
                 ),
                 ServiceState::Disabled if self.request.is_none() => Admission::Already(ResultCode::Success),
                 ServiceState::Stopped if self.is_parked => Admission::Already(ResultCode::Success),
@@ -129,7 +134,10 @@ impl AdmissionState<'_> {
                 ServiceState::Started => Admission::Accepted,
                 state => refused(
                     ResultCode::InvalidOperation,
-                    sentence!("the service is {state}, not partially started", state = state.name()),
+                    sentence!(
+                        "this action applies only to a partially started service, but the service is {state}",
+                        state = state.name()
+                    ),
                 ),
             },
             _ => Admission::Accepted,

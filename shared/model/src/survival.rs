@@ -210,16 +210,20 @@ impl WeakPoint {
                 WeakPointCause::NoQuorum { .. } | WeakPointCause::NoOtherNode { .. },
                 Fault::FenceDevice { guests, .. },
             ) if guests.len() > 1 => {
-                sentence!("Move these guests to separate hosts.")
+                sentence!("Move the virtual machines of these nodes to separate hosts.")
             }
             (WeakPointCause::FencingFails { .. }, Fault::FenceDevice { guests, .. }) if !guests.is_empty() => {
                 sentence!(
-                    "Add the watchdog as a fence method; a two-node cluster also needs a witness for that. \
-                         With VMware, use SBD, or let vSphere HA restart the virtual machine."
+                    "Add the watchdog as a fence method (in a two-node cluster, this also requires a \
+                         witness). On VMware, use SBD fencing instead, or let vSphere HA restart the virtual \
+                         machine."
                 )
             }
             (WeakPointCause::NoQuorum { .. }, Fault::Link { .. }) => {
-                sentence!("Add a second link, unless this network is already redundant (bonding over two switches).")
+                sentence!(
+                    "Add a second cluster link on another network, unless the current network is already \
+                     redundant (bonding over two switches)."
+                )
             }
             (WeakPointCause::NoQuorum { offline }, _) if !offline.is_empty() => {
                 let nodes: Vec<&str> = offline.iter().map(NodeName::as_str).collect();
@@ -244,7 +248,10 @@ impl WeakPoint {
                 sentence!("Add a node to failover domain {domain}, or bring its other nodes back.", domain)
             }
             (WeakPointCause::Blocked { reason }, _) if is_lack_of_standby(reason) => {
-                sentence!("Give the database another replica, or let the primary continue alone with `mode=sync`.")
+                sentence!(
+                    "Add another replica to the database, or set `mode=sync` so that the primary keeps accepting \
+                     writes when no replica is available."
+                )
             }
             (WeakPointCause::Blocked { reason: Reason::Frozen }, _) => {
                 sentence!("Unfreeze the service after maintenance.")

@@ -98,7 +98,8 @@ impl Storage {
         let password = ctx.task.secret(ctx.step);
         if password.is_none() && matches!(step, storage::Step::LogIn { user: Some(_), .. }) {
             return Err(Failure::refused(
-                "the password is not stored; cancel this task and log in to the target again",
+                "the CHAP password was not saved with this task; cancel the task and log in to the iSCSI \
+                     target again",
             ));
         }
         Ok(ctx.call(calls::STORAGE_STEP, &StepRequest { step, password }).await?.text)

@@ -134,7 +134,10 @@ impl ReplicatedState {
             }
             FenceConfirmationKind::Rebooted => sentence!("{name} rebooted; no fencing needed", name),
             FenceConfirmationKind::Assumed => {
-                sentence!("{name} is assumed to be off, as configured in cluster.conf", name)
+                sentence!(
+                    "{name} is assumed to be off without being fenced, because a setting in cluster.conf allows this",
+                    name
+                )
             }
         };
         folded.fact(at, Subject::Node(name.clone()), FactSeverity::Info, FactKind::Fenced, text, None);

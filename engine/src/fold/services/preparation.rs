@@ -31,8 +31,8 @@ impl ServiceRecord {
             ReportOutcome::StartFailed { failure } => {
                 preparation.step = PreparationStep::Failed;
                 let text = sentence!(
-                    "{service}: {failure}; the service will move anyway, without being prepared on the new \
-                         node first",
+                    "{service}: {failure}; the service could not be prepared on the new node in advance, but \
+                         will move there anyway",
                     service = step.service,
                     failure = failure.sentence()
                 );
@@ -47,8 +47,8 @@ impl Step<'_> {
     /// A node could not stop everything after the service had moved away.
     pub(crate) fn rest_not_stopped(&mut self, failure: &Failure) {
         let text = sentence!(
-            "{service}: {failure}; the service is not affected, and the node will retry stopping the leftover \
-                 resources",
+            "{service}: {failure}; the service has already moved and is not affected, and its previous node \
+                 will try again to stop the resources left behind",
             service = self.service,
             failure = failure.sentence()
         );

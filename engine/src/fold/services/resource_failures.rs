@@ -21,8 +21,8 @@ impl ServiceRecord {
         match outcome {
             ReportOutcome::Tolerated { failure, count, max } => {
                 let text = sentence!(
-                    "{service}: {failure}; this is failure {count} of the {max} that are tolerated before \
-                         recovery begins",
+                    "{service}: {failure}; this is failure {count} of {max} allowed before the cluster starts \
+                         recovery",
                     service,
                     failure = failure.sentence(),
                     count,

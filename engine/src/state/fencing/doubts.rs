@@ -86,10 +86,15 @@ impl Doubt {
             DoubtCause::OtherBoard => {
                 sentence!("the address configured for {devices} does not belong to the BMC of {node}", devices, node)
             }
-            DoubtCause::FencerWentDown => sentence!("{by} itself went down while it was running this fence method", by),
+            DoubtCause::FencerWentDown => {
+                sentence!("{by} went down while it was using this method to fence another node", by)
+            }
             DoubtCause::STOPPED_SBD if is_sbd => sentence!("sbd is stopped or has no watchdog"),
             DoubtCause::UntestedWatchdog => {
-                sentence!("the built-in watchdog of a virtual machine often has no effect, and this one is untested")
+                sentence!(
+                    "this virtual machine's built-in watchdog is untested, and such watchdogs often fail to reset \
+                     the machine"
+                )
             }
             DoubtCause::NoReboot => sentence!("{devices} reported success, but {node} kept running", devices, node),
             DoubtCause::ReportsOff => sentence!("{devices} reported {node} as off while it was running", devices, node),
@@ -110,8 +115,8 @@ impl Doubt {
         let (advice, command) = match self.cause {
             DoubtCause::OwnBoard => (
                 sentence!(
-                    "Correct the address of {devices}. If you fix the DNS entry or the BMC settings instead, \
-                         run this on {host} afterwards:",
+                    "Correct the address of {devices} in the cluster configuration. If the mistake is in DNS \
+                         or in the BMC settings, correct it there and then run on {host}:",
                     devices,
                     host = self.by
                 ),

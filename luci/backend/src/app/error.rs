@@ -18,7 +18,10 @@ pub enum AppError {
     #[error("{}", self.text())]
     NotTagged { service: model::ids::ServiceName, tags: String },
     /// A token with fewer rights than its owner would change the owner's account.
-    #[error("permission denied: this token is limited; use a token without limits, or log in")]
+    #[error(
+        "permission denied: this API token has fewer rights than your account; use a token with all your rights, \
+         or log in with your password"
+    )]
     LimitedToken,
     #[error("{}", self.text())]
     NoSuch { what: &'static str, name: String },

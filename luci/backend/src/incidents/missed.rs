@@ -112,7 +112,10 @@ fn fencing(name: &NodeName, how: &FenceConfirmationKind) -> Sentence {
             sentence!("{origin} confirmed that {name} is off", origin, name)
         }
         FenceConfirmationKind::Rebooted => sentence!("{name} rebooted; no fencing needed", name),
-        FenceConfirmationKind::Assumed => sentence!("{name} is assumed to be off, as configured in cluster.conf", name),
+        FenceConfirmationKind::Assumed => sentence!(
+            "{name} is assumed to be off without being fenced, because a setting in cluster.conf allows this",
+            name
+        ),
     }
 }
 

@@ -127,7 +127,7 @@ impl Loss {
             DetectionMethod::Timeout => sentence!("The failure of {node} was detected by corosync's timeout", node),
             DetectionMethod::PowerOff => sentence!("The fence device reported that {node} was off", node),
             DetectionMethod::CorosyncDied => sentence!("{node} reported that its corosync had died", node),
-            DetectionMethod::RgmanagerDied => sentence!("rgmanager on {node} ended and did not restart in time", node),
+            DetectionMethod::RgmanagerDied => sentence!("rgmanager on {node} exited and did not restart in time", node),
         });
         detected.map(Text::from).into_iter().chain(self.fenced.clone()).collect()
     }

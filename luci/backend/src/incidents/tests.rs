@@ -138,7 +138,7 @@ fn loss_says_how_it_was_detected_and_fenced_and_begins_with_the_failure() {
     assert_eq!(course(None, 35_000), "32000 The failure of n1 was detected by corosync's timeout");
     assert_eq!(course(Some(Evidence::PowerOff), 35_000), "34600 The fence device reported that n1 was off");
     assert_eq!(course(Some(Evidence::CorosyncDied), 35_000), "34600 n1 reported that its corosync had died");
-    assert_eq!(course(None, 45_000), "35000 rgmanager on n1 ended and did not restart in time");
+    assert_eq!(course(None, 45_000), "35000 rgmanager on n1 exited and did not restart in time");
 }
 
 /// web runs on n1, which is lost at 35 s. n2 takes over at `at` without fencing, and n1 returns at 200 s.

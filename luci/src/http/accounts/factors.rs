@@ -79,7 +79,9 @@ pub(in crate::http) async fn demand(State(app): State<App>, PostedForm { who, fi
     let from = fields.text("from");
     let role = Role::parse(from);
     if role.is_none() && !from.is_empty() {
-        return Err(AppError::field("from", "choose a role or nobody").into());
+        return Err(
+            AppError::field("from", "choose which role must use two-factor authentication, or choose nobody").into()
+        );
     }
     let next = app.demand_factor(&who, role).await.map(|()| NextPage::message("/users", "Requirement saved"));
     respond(&app, who, next, |who, errors| users_page(&app, who, NewUserForm::default(), errors)).await

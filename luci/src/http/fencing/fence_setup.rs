@@ -180,7 +180,7 @@ fn check_addresses(fields: &Fields, conf: &Conf, wrong: &mut Vec<FieldError>) {
         if let Err(error) = check_host_name(&field, address) {
             wrong.push(error);
         } else if let Some(other) = owners.insert(address.to_lowercase(), &node.name) {
-            let text = sentence!("{other} has the same address; each node has a BMC of its own", other);
+            let text = sentence!("{other} already has this BMC address; enter a different one for each node", other);
             wrong.push(FieldError::new(field, text));
         }
     }
@@ -223,12 +223,14 @@ async fn save_without_fencing(app: &App, who: Principal, working: &WorkingConf, 
     let next = async {
         if working.conf.has_fence_methods() {
             return Err(AppError::Conflict(
-                "cannot continue without fencing, because the cluster already has fence methods".into(),
+                "you cannot choose a setup without fencing, because fence methods are already configured for \
+                     this cluster"
+                    .into(),
             ));
         }
         let to = at(cluster, "/add-service");
         let Some(edit) = working.conf.shorten_token() else { return Ok(NextPage::Page(to)) };
-        let message = sentence!("token timeout shortened for services without fencing");
+        let message = sentence!("corosync's token timeout shortened for services that fail over without fencing");
         let done = app.change_conf(&who, cluster, fields.base()?, &message, |_| Ok(vec![edit])).await?;
         Ok(NextPage::version(to, sentence!("Token timeout shortened"), done))
     };

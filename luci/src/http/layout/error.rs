@@ -70,15 +70,18 @@ pub(in crate::http) fn tell(error: &AppError) -> ErrorDescription {
             text,
             "Ask a luci administrator for this role, or log in with another account.",
         ),
-        AppError::LimitedToken => {
-            told(StatusCode::FORBIDDEN, "Permission denied", text, "Create a token for all clusters under Preferences.")
-        }
+        AppError::LimitedToken => told(
+            StatusCode::FORBIDDEN,
+            "Permission denied",
+            text,
+            "Under Preferences, create an API token that is valid for all clusters.",
+        ),
         AppError::NoSuch { .. } => told(
             StatusCode::NOT_FOUND,
             "Not found",
             text,
-            "The item may have been removed or renamed. If it is still listed, update your draft to the \
-                 latest configuration version.",
+            "The item may have been removed or renamed. If it still appears in the console, your draft may be \
+                 out of date: update the draft to the latest configuration version.",
         ),
         AppError::Invalid { .. } => {
             told(StatusCode::UNPROCESSABLE_ENTITY, "Invalid input", text, "Go back, correct the input and try again.")

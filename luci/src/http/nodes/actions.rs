@@ -80,7 +80,8 @@ fn order_words(order: &str, node: &str) -> Option<(Text, Vec<Text>, Text)> {
             &[
                 "Services move to other nodes, the cluster software stops on this node, and the node is removed \
                     from the configuration. Its copy of the cluster key is deleted.",
-                "An unreachable node is only removed from the configuration. Make sure that it stays off.",
+                "If the node is unreachable, luci removes it from the configuration but cannot stop anything \
+                     on it. In that case, make sure that the node stays powered off.",
             ],
             sentence!("Delete {node}", node),
         ),

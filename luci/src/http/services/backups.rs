@@ -268,8 +268,10 @@ async fn restore(
                 return Ok(to_task(&Box::pin(app.start_restore(&who, &cluster, (&review, plan), &entries)).await?));
             }
             errors.0.extend(wrong_name.map(|text| ("type-name".to_owned(), text)));
-            let part =
-                ReviewPart { all_clear: "The repository has a backup for this time.", ..ReviewPart::new(&review, "") };
+            let part = ReviewPart {
+                all_clear: "The backup repository contains a backup that covers this point in time.",
+                ..ReviewPart::new(&review, "")
+            };
             shown = Some((part, Some(state_text::periods(&periods)).filter(|_| !periods.is_empty())));
         }
         Err(error) => errors = at_fields(form_errors(error)?),

@@ -38,7 +38,9 @@ pub(super) async fn remove_form(
     render(&ConfirmPage {
         shell: form_shell(&app, who, &known.cluster, &heading, "services").await?,
         heading,
-        paragraphs: vec![sentence!("The server on {node} stops. Its data folder is not deleted.", node).into()],
+        paragraphs: vec![
+            sentence!("The database server on {node} stops. Its data directory is not deleted.", node).into(),
+        ],
         action: format!("{back}/remove-copy"),
         button: "Remove".into(),
         danger: true,
@@ -79,7 +81,7 @@ pub(super) async fn restart_form(
     let name = service.bare();
     let nodes: Vec<&str> = restart.nodes.iter().map(NodeName::as_str).collect();
     let mut paragraphs: Vec<Text> = vec![
-        sentence!("The servers restart in this order: {nodes}.", nodes = nodes.join(", ")).into(),
+        sentence!("The database servers restart in this order: {nodes}.", nodes = nodes.join(", ")).into(),
         "The primary restarts last and stays on its node. Clients lose their connections when it restarts.".into(),
     ];
     if nodes.len() < 3 {
@@ -130,33 +132,33 @@ fn repair_of(uri: &Uri) -> Result<Repair, AppError> {
 fn loss(database: Option<&DatabaseStatus>) -> Vec<Text> {
     let mut texts: Vec<Text> = Vec::new();
     let why = database.and_then(|database| database.waits_for.as_ref());
-    texts.extend(why.map(|why| Text::from(sentence!("The database waits, because {why}.", why = why.sentence()))));
+    texts.extend(why.map(|why| Text::from(sentence!("The database is waiting because {why}.", why = why.sentence()))));
     for copy in database.into_iter().flat_map(|database| &database.copies) {
         let state = Text::list([Text::from(state_text::role(copy.role))].into_iter().chain(last_commit(copy)));
         texts.push(sentence!("{node}: {role}", node = copy.node, role = state).into());
     }
     if database.is_some_and(DatabaseStatus::has_no_data) {
         texts.push(
-            "The cluster stops waiting for offline nodes. If the node set as source in cluster.conf holds other \
-             data, the database starts with that data; otherwise it stays down until you restore it from a backup \
-             or start it empty."
+            "The cluster stops waiting for offline nodes. If the node in the database's source attribute in \
+                 cluster.conf still has data, the database starts with that data; otherwise it stays down until \
+                 you restore it from a backup or start it empty."
                 .into(),
         );
         return texts;
     }
     if database.is_some_and(DatabaseStatus::has_lost_roles) {
         texts.push(
-            "The cluster cannot determine which instance has the newest data, so first set the source \
-                 attribute in cluster.conf to the node that was last the primary. The other nodes keep their data \
-                 until you discard it."
+            "The cluster cannot determine which node has the newest data. Before you continue, set the source \
+                 attribute of the database in cluster.conf to the node that last ran the primary; the other nodes \
+                 keep their data until you discard it."
                 .into(),
         );
         return texts;
     }
     if database.is_some_and(|database| database.has_lost_first_start() || database.awaits_first_start()) {
         texts.push(
-            "The database starts with the data on its source node, or empty if there is none. Any \
-                 transactions committed since then are lost."
+            "The database starts with the data on the node that was chosen as its source, or starts empty if \
+                 there is no such data. Any transactions that are not in that data are lost."
                 .into(),
         );
         return texts;
@@ -202,14 +204,14 @@ async fn repair_page(
                 .into(),
             ],
         ),
-        Repair::AcceptLoss => (sentence!("Accept a loss in {name}", name).into(), loss(database)),
+        Repair::AcceptLoss => (sentence!("Accept data loss in {name}", name).into(), loss(database)),
         Repair::StartEmpty => (
             sentence!("Start {name} empty", name).into(),
             vec![
                 sentence!(
-                    "{name} starts with an empty database, but nothing is deleted: a node that comes back \
-                         keeps its old data until you discard it. Existing backups are kept, and new backups need \
-                         a different repository.",
+                    "{name} starts with an empty database, but nothing is deleted: if an offline node comes \
+                         back, it keeps its old data until you discard that data. Existing backups are kept, but \
+                         you must choose a different repository for new backups.",
                     name
                 )
                 .into(),

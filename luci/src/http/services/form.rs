@@ -254,8 +254,8 @@ pub(crate) async fn delete_form(
         ),
         Err(_) => (
             vec![
-                "Stops the service and removes it from the configuration with its own resources. Shared resources are \
-                    kept."
+                "Stops the service and removes it from the configuration, together with the resources defined \
+                     in it. Shared resources are kept."
                     .into(),
                 "To undo this, restore the previous configuration version under Configure.".into(),
             ],

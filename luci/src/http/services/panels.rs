@@ -89,7 +89,7 @@ pub(in crate::http) async fn containers_card(
         Ok(found) => {
             found.filter(|(_, containers)| !containers.is_empty()).ok_or_else(|| "No container is running.".into())
         }
-        Err(error) => Err(sentence!("The containers are unknown: {why}", why = error.text()).into()),
+        Err(error) => Err(sentence!("Cannot get the status of the containers: {why}", why = error.text()).into()),
     };
     let operator = who.may_operate(service);
     let administrator = who.may(Role::Administrator);

@@ -73,7 +73,8 @@ async fn a_home_node_that_only_haresources_has_is_one_of_the_nodes() {
     let mut browser = luci.login("anna", Role::Administrator).await;
     let files = [("ha-cf", HA_CF), ("haresources", "web9 10.0.0.80/24 httpd\n"), ("do", "check")];
     let checked = browser.submit(PAGE, PAGE, &files).await;
-    for told in ["web9 is not a node of ha.cf", "Which node is web9 in haresources?"] {
+    for told in ["web9 is not one of the nodes listed in ha.cf", "Which of these nodes is called web9 in haresources?"]
+    {
         assert!(checked.text().contains(told), "{told} is missing: {}", checked.text());
     }
     let nodes = [
@@ -85,7 +86,7 @@ async fn a_home_node_that_only_haresources_has_is_one_of_the_nodes() {
         ("home-0", "1"),
     ];
     let named = browser.submit(PAGE, PAGE, &[&files[..], &nodes].concat()).await;
-    assert!(!named.text().contains("is not a node of ha.cf"), "{}", named.text());
+    assert!(!named.text().contains("is not one of the nodes listed in ha.cf"), "{}", named.text());
     assert!(named.text().contains("home-web2"), "{}", named.text());
 }
 

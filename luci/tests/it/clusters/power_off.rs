@@ -10,7 +10,7 @@ async fn all_nodes_are_powered_off_after_the_name_is_typed_and_stay_enabled_at_b
     let mut stage = stage(Fake::new(), &["node1", "node2"]).await;
     stage.browser.wait_for("/clusters/alpha/nodes", FORM).await;
     stage.fake.change(|world| world.nodes.get_mut("node2").unwrap().enabled = false);
-    stage.browser.wait_for(FORM, "node2 does not start the cluster at boot").await;
+    stage.browser.wait_for(FORM, "node2 does not start the cluster software at boot").await;
 
     stage.browser.submit(FORM, FORM, &[("type-name", "beta")]).await;
     assert!(stage.fake.change(|world| world.maintenance.is_empty()));

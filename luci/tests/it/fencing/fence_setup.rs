@@ -23,7 +23,7 @@ async fn one_form_fences_all_nodes_and_one_task_power_cycles_them_in_turn() {
     assert!(form.text().contains("No usable watchdog was found on node3."), "{}", form.text());
     assert!(!form.body.contains("name=\"watchdog\" checked"), "it is proposed only if every node has one");
     for (fields, words) in [
-        (filled("192.0.2.1", &[]), "node1 has the same address"),
+        (filled("192.0.2.1", &[]), "node1 already has this BMC address"),
         (filled("https://bmc3/", &[]), "enter a hostname"),
         (filled("bmc3", &[("a-ssl_insecure", "1")]), "fence_ipmilan has no option ssl_insecure"),
     ] {
@@ -83,7 +83,7 @@ async fn guests_are_listed_proposed_by_name_and_need_the_right_to_be_stopped() {
     let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
     for (key, words) in [("plain", "Add watchdog"), ("libvirt", "Address of its host"), ("vmware", "List guests")] {
         let page = stage.browser.get(&format!("{FORM}?nodes={key}")).await.text();
-        assert!(page.contains("What are your nodes?") && page.contains(words), "{page}");
+        assert!(page.contains("What kind of machines are your nodes?") && page.contains(words), "{page}");
     }
     let mut fields =
         vec![("nodes", "proxmox"), ("a-ip", "pve1"), ("a-username", "fence@pve"), ("a-password", "sesame")];

@@ -54,7 +54,7 @@ async fn guide_is_completed_without_fencing() {
 async fn template_offers_it_but_never_chooses_it() {
     let mut stage = pair(&["node1", "node2"]).await;
     let offered = review(&mut stage, &[]).await;
-    assert!(offered.text().contains("you can set Fail over to “without fencing”"), "{}", offered.text());
+    assert!(offered.text().contains("you can choose “without fencing” in the Fail over field"), "{}", offered.text());
     let with_disk = review(&mut stage, &[("a-fs-device", "/dev/disk/by-id/wwn-1")]).await;
     assert!(with_disk.hidden("accept").is_some() && !with_disk.body.contains("review-offer"), "{}", with_disk.text());
     let task = stage.create_from_template(&WEB).await;

@@ -311,7 +311,11 @@ async fn yes_says_how_much_it_is_worth_and_each_difference_is_its_own_risk() {
     qualified_yes(&stage.fake, &[]);
     let page = stage.browser.wait_for("/clusters/alpha/checks", "last-run").await;
     let text = page.text();
-    assert_eq!(text.matches("unless the plug of node1 is pulled, or the untested fencing fails").count(), 2, "{text}");
+    assert_eq!(
+        text.matches("unless the plug of node1 is pulled, or fencing, which has not been tested, fails").count(),
+        2,
+        "{text}"
+    );
     assert!(
         text.contains("the cluster has no configuration test for it") && page.body.contains("web/rehearse"),
         "{text}"

@@ -262,7 +262,9 @@ async fn time_until_recovery_is_shown_for_each_kind_of_failure() {
     let (_luci, _fake, mut browser) = cluster().await;
     browser.wait_for(OVERVIEW, "data-test=\"recovery-times\"").await;
     let text = browser.get("/clusters/alpha/survival").await.text();
-    for part in ["Plug pulled", "about 0.6 s", "detected by the fence device after 0.4 s", "detected by timeout"] {
+    for part in
+        ["Plug pulled", "about 0.6 s", "fence device detects the node failure after 0.4 s", "detected by timeout"]
+    {
         assert!(text.contains(part), "{part}: {text}");
     }
 }

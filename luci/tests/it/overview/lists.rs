@@ -191,7 +191,7 @@ async fn deletion_from_a_menu_first_names_what_uses_the_entry() {
         ("fence-devices", "apc2", "This leaves node2 without a fence method"),
         ("failover-domains", "site1", "Used by web1, web4"),
         ("resources", "ip/10.0.0.3", "Used by web3"),
-        ("failover-domains", "site4", "Nothing uses it"),
+        ("failover-domains", "site4", "Nothing in the configuration uses this item"),
     ] {
         let page = format!("{HERE}/{list}/{entry}/delete");
         assert!(stage.browser.get(&format!("{HERE}/{list}")).await.body.contains(&format!("href=\"{page}\"")));

@@ -597,8 +597,11 @@ async fn node_has_the_address_of_another_nodes_service() {
         name = "web",
         owner = "node1"
     );
-    let remedy = sentence!("Log in to {node} and remove the address, unless the node itself needs it.", node = "node2")
-        .with_command(sentence!("Run on {host}:", host = "node2"), "ip address del 10.0.0.80/24 dev eth0");
+    let remedy = sentence!(
+        "Log in to {node} and remove the service's IP address, unless the node needs that address for its own use.",
+        node = "node2"
+    )
+    .with_command(sentence!("Run on {host}:", host = "node2"), "ip address del 10.0.0.80/24 dev eth0");
     let alarm = Alarm::new(AlarmKind::DuplicateAddress, cause, remedy, situation.ago(50));
     let alarm = Alarm { service: Some("service:web".into()), ..alarm };
     situation.edit(move |status| status.nodes[1].alarms.push(alarm.clone()));

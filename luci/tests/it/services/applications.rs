@@ -70,7 +70,7 @@ async fn application_shows_its_folder_and_containers_and_only_operators_read_log
     stage.fake.change(|world| world.applications.standby = Some("copying secondary unready 8589934592 21474836480"));
     let page = stage.browser.wait_for(SHOP, "New writes are only on node1").await.text();
     assert!(page.contains("12 GB of 20 GB"), "{page}");
-    stage.browser.wait_for("/clusters/alpha", "New writes to the folder").await;
+    stage.browser.wait_for("/clusters/alpha", "New data in the replicated folder").await;
     let metrics = stage.browser.get("/metrics").await.body;
     let alone = r#"ha_folder_protection{cluster="alpha",service="service:shop",folder="shop",state="alone"} 1"#;
     assert!(metrics.contains(alone) && metrics.contains("node=\"node2\"} 8589934592"), "{metrics}");
@@ -162,7 +162,7 @@ async fn data_that_loses_its_service_is_named_before_and_listed_afterwards() {
     let new = json!({"name": "shop", "directory": "/srv/shop", "address": "10.0.0.80", "size": "1G", "nodes": "node1,node2", "accept": true});
     stage.run(&mut script, "/applications", new).await;
     let question = stage.browser.get(&format!("{SHOP}/delete")).await.text();
-    assert!(question.contains("The files of shop stay in the folder shop"), "{question}");
+    assert!(question.contains("The files of shop stay in the replicated folder shop"), "{question}");
     stage.fake.change(|world| world.applications.is_unused = true);
     stage.browser.wait_for("/clusters/alpha/storage", "No service uses the files in the folder shop on node1").await;
 }

@@ -80,7 +80,7 @@ async fn failed_check_shows_alike_on_pages_in_the_api_and_in_the_metrics() {
     assert!(metrics.contains("ha_problems{cluster=\"alpha\",kind=\"client-check\"} 1"), "{metrics}");
     assert!(metrics.contains("ha_health{cluster=\"alpha\"} 2"), "{metrics}");
     assert!(metrics.contains("ha_service_down{cluster=\"alpha\",service=\"service:web\"} 1"), "{metrics}");
-    let summary = "web answers only on node1, not to other nodes";
+    let summary = "web answers requests from node1 itself, but not from other nodes";
     stage.browser.wait_for("/clusters/alpha", summary).await;
     assert!(script.get_with_token("/api/v1/clusters/alpha", token).await.body.contains(summary));
     let page = stage.browser.get(SERVICE).await.text();

@@ -101,7 +101,7 @@ async fn service_without_fencing_is_refused_with_a_disk_and_reviewed_with_a_job(
     assert_saved(&send(&mut stage, PAGE, &["name=jobs&skips_fencing=on", address, JOB]).await);
     assert_eq!(stage.conf("node1"), saved);
     let review = stage.browser.get("/clusters/alpha/draft").await.text();
-    assert!(review.contains("the jobs of script:run may run twice"), "{review}");
+    assert!(review.contains("the jobs of script:run may run twice, once on each of two nodes"), "{review}");
 }
 
 #[tokio::test]

@@ -83,7 +83,10 @@ async fn rules_are_added_listed_and_deleted() {
 
     let copy = format!("{service}/copy");
     anna.submit(&copy, &copy, &[("name", "twin")]).await;
-    assert!(anna.get(PAGE).await.text().contains("twin prefers nodes with gpus"), "a copy has the conditions, too");
+    assert!(
+        anna.get(PAGE).await.text().contains("twin prefers nodes with the attribute gpus"),
+        "a copy has the conditions, too"
+    );
 }
 
 #[tokio::test]

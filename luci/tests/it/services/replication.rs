@@ -65,7 +65,11 @@ async fn other_data_is_set_aside_only_after_its_node_is_typed_and_passwords_stay
     let fresh = stage.review_database(&[]).await.hidden("accept").expect("a review");
     stage.give_data("node1");
     let changed = stage.review_database(&[("accept", &fresh)]).await;
-    assert!(changed.text().contains("Restart the server on node1 with its data"), "{}", changed.text());
+    assert!(
+        changed.text().contains("Restart the database server on node1 with its existing data"),
+        "{}",
+        changed.text()
+    );
     stage.give_data("node2");
     let refused = stage.review_database(&[("a-source", "node1"), ("accept", &fresh)]).await;
     assert!(refused.text().contains("main on node2 contains other data (40 MB)"), "{}", refused.text());
@@ -287,7 +291,7 @@ async fn loss_and_discard_need_a_typed_name_and_problems_offer_them_in_every_lan
     assert!(!overview.contains("Bring node1 back"), "{overview}");
     let question = stage.browser.get(&format!("{DB}/accept-loss")).await.text();
     assert!(
-        question.contains("or empty if there is none. Any transactions committed since then are lost."),
+        question.contains("if there is no such data. Any transactions that are not in that data are lost."),
         "{question}"
     );
 }

@@ -34,7 +34,7 @@ async fn volume_is_created_on_one_node_and_added_to_its_service() {
     let text = refused.text();
     assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY);
     assert!(text.contains("The disk 0x6001405a1 is in use on node1: /srv/mail"), "{text}");
-    assert!(text.contains("To erase it, confirm with the ID of the disk: 0x6001405a1"), "{text}");
+    assert!(text.contains("To erase the disk, confirm by entering its ID: 0x6001405a1"), "{text}");
     assert!(stage.fake.change(|world| world.storage_steps.is_empty()));
 
     for language in ["zh-CN", "zh-TW", ""] {

@@ -112,7 +112,13 @@ async fn data_of_a_stopped_server_is_not_copied_unasked_while_another_runs() {
 
     stage.change_server("node1", |facts| with_data(facts, false, 8192));
     let review = stage.review(&fields).await;
-    assert!(review.text().contains("The server is running on node2, but node1 holds more data"), "{}", review.text());
+    assert!(
+        review
+            .text()
+            .contains("The server program is running on node2, but its data directory on node1 contains more data"),
+        "{}",
+        review.text()
+    );
     assert!(review.hidden("accept").is_none() && review.body.contains("name=\"source\""), "{}", review.body);
     let review = stage.review(&[&fields[..], &[("source", "node2")]].concat()).await;
     assert!(review.hidden("accept").is_some() && review.text().contains("Copy /var/lib/ldap from node2"));

@@ -151,9 +151,9 @@ impl GuideInput<'_> {
                 )
             }
             (true, _) => sentence!(
-                "If two nodes lose contact, the first to fence the other continues alone. To choose the \
-                survivor, set a delay of a few seconds on the fence device of that node, so that it is fenced \
-                later."
+                "If the two nodes lose contact, each tries to fence the other, and the faster one keeps \
+                     running. To choose which node survives, set a delay of a few seconds on the fence device \
+                     that powers off that node."
             ),
             (false, 0) => sentence!("No node has votes yet."),
             (false, votes) => {
@@ -226,8 +226,9 @@ impl GuideInput<'_> {
             GuideChoice {
                 id: "watchdog",
                 title: "Watchdog",
-                text: "A node that hangs or loses quorum resets itself. This needs no device and also covers a \
-                    complete power failure, but every recovery waits about half a minute. Two nodes need a witness.",
+                text: "A node that hangs or loses quorum is reset by its own watchdog, so no fence device is \
+                     needed, and recovery works even if the node loses all power. Every recovery waits about half \
+                     a minute, and a two-node cluster needs a witness.",
                 in_use: has_watchdog && !has_device,
                 ways: watchdog.iter().cloned().collect(),
             },
@@ -246,17 +247,18 @@ impl GuideInput<'_> {
             GuideChoice {
                 id: "sbd",
                 title: "Shared disk (SBD)",
-                text: "A node resets itself when it reads a fence request from a small shared disk, or loses access \
-                     to that disk. SBD replaces watchdog fencing and covers the same failures, and a two-node \
-                     cluster needs no witness with it.",
+                text: "With SBD, a node resets itself when it reads a fence request from a small shared disk, or \
+                     loses access to that disk. SBD handles the same failures as watchdog fencing and replaces \
+                     it, but does not need a witness in a two-node cluster.",
                 in_use: has_sbd,
                 ways: is_watchdog_free.then(|| self.way("Set up SBD", "/storage?sbd=true")).into_iter().collect(),
             },
             GuideChoice {
                 id: "none",
                 title: "No fencing",
-                text: "Only for services without shared data, such as a proxy; two machines are enough. If they \
-                     lose contact with each other, the service may run on both at once.",
+                text: "Failover without fencing needs only two machines, but is only for services without shared \
+                     data, such as a proxy. If the machines lose contact with each other, the service may run on \
+                     both at once.",
                 in_use: self.is_without_fencing(),
                 ways: Vec::from_iter(no_fencing),
             },

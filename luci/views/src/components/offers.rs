@@ -212,7 +212,9 @@ fn already(command: &Command, state: ServiceState) -> &'static str {
     match command {
         Command::Convalesce { .. } => "no resources of the service are stopped",
         Command::Disable { .. } | Command::Stop { .. } => "the service is already disabled",
-        _ if state == ServiceState::Recoverable => "the service starts by itself as soon as it can be recovered",
+        _ if state == ServiceState::Recoverable => {
+            "the service is waiting for recovery and will start automatically as soon as possible"
+        }
         _ => "the service is already running",
     }
 }

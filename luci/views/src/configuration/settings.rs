@@ -105,7 +105,7 @@ pub const SUBSYSTEMS: &[&str] =
 pub const RM: &[Setting] = &[
     setting(OF_RM, "watchdog", "Watchdog device"),
     setting(OF_RM, "quorum_loss_reboot", "Reboot after quorum loss (seconds)"),
-    setting(OF_RM, "start_alone_after", "Start alone after (seconds)"),
+    setting(OF_RM, "start_alone_after", "Wait for the other node at boot (seconds)"),
     setting(OF_RM, "retry_starts", "Retry failed starts"),
     setting(OF_RM, "central_processing", "Central processing"),
     setting(OF_RM, "disabled", "Disable rgmanager"),
@@ -113,12 +113,12 @@ pub const RM: &[Setting] = &[
 
 const OF_CONNECTIVITY: &str = "/cluster/rm/connectivity";
 pub const CONNECTIVITY: &[Setting] = &[
-    setting(OF_CONNECTIVITY, "action", "If a target is lost"),
+    setting(OF_CONNECTIVITY, "action", "If a connectivity target is unreachable"),
     setting(OF_CONNECTIVITY, "interval", "Check interval (seconds)"),
     setting(OF_CONNECTIVITY, "lost_after", "Lost after (seconds)"),
     setting(OF_CONNECTIVITY, "hold", "Delay before a move (seconds)"),
     setting(OF_CONNECTIVITY, "max_moves", "Maximum moves"),
-    setting(OF_CONNECTIVITY, "window", "Count moves within (seconds)"),
+    setting(OF_CONNECTIVITY, "window", "Period for maximum moves (seconds)"),
 ];
 
 /// The form label for a cluster.conf keyword.
@@ -268,9 +268,10 @@ impl QuorumCard {
         let waits = conf.cman.wait_for_all.unwrap_or(conf.cman.two_node && conf.qdevice.is_none());
         match &conf.qdevice {
             None if conf.cman.two_node => facts.push(
-                "Two-node mode: one vote is enough for quorum. If the nodes lose contact, the first to fence the \
-                    other continues. To choose the survivor, set a delay on the fence device of that node; without a \
-                    delay, the node with fewer services waits."
+                "In two-node mode, one vote is enough for quorum: if the nodes lose contact, the node that \
+                     fences the other first keeps running. To choose which node survives, set a delay on the \
+                     fence device that powers off that node; otherwise, the node that runs more services gets a \
+                     head start."
                     .into(),
             ),
             device => {

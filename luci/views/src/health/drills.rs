@@ -62,7 +62,7 @@ fn clients(clients: &DrillClients) -> Text {
             sentence!("no answer for {time}", time = seconds(*most_ms))
         }
         DrillClients::Interrupted { least_ms, most_ms } => {
-            sentence!("no answer for {least} to {most}", least = seconds(*least_ms), most = seconds(*most_ms))
+            sentence!("no answer for between {least} and {most}", least = seconds(*least_ms), most = seconds(*most_ms))
         }
         DrillClients::NotServed { cause } => sentence!("not served: {cause}", cause),
     }

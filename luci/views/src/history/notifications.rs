@@ -171,7 +171,7 @@ impl ChannelPage {
             (Format::Feishu, "feishu", "Feishu, Lark"),
             (Format::Wecom, "wecom", "WeCom"),
             (Format::Discord, "discord", "Discord"),
-            (Format::Heartbeat, "heartbeat", "Heartbeat: a request every minute while all is well"),
+            (Format::Heartbeat, "heartbeat", "Heartbeat: luci calls the URL every minute while all is well"),
         ]
         .map(|(one, value, word)| (value, word, Some(one) == chosen))
         .into()

@@ -380,7 +380,9 @@ pub fn last_fenced(node: &NodeStatus) -> Option<Text> {
         FenceConfirmationKind::Agent { by, method } => sentence!("fenced by {by} with method {method}", by, method),
         FenceConfirmationKind::Acknowledged { origin } => sentence!("confirmed off by {origin}", origin),
         FenceConfirmationKind::Rebooted => sentence!("the node rebooted on its own"),
-        FenceConfirmationKind::Assumed => sentence!("assumed to be off (clean_start or skip_undefined)"),
+        FenceConfirmationKind::Assumed => {
+            sentence!("assumed to be off without fencing (clean_start or skip_undefined is set in cluster.conf)")
+        }
     };
     let witness = match (outcome.witnessed_gone, outcome.witnessed_reboot) {
         (_, Some(true)) => "proven: the node rebooted",

@@ -204,7 +204,7 @@ fn fencing(snapshot: &Snapshot, conf: Option<&Conf>, who: &Principal) -> Tile {
     {
         return tile(
             sentence!("{node} was fenced", node = used.node).into(),
-            "Fencing is proven to work once the node has rebooted".into(),
+            "The fence method will be marked as proven when the node has rebooted".into(),
         );
     }
     let is_open = |name| records.unprotected.contains(name) || records.unproven.iter().any(|one| one.node == *name);

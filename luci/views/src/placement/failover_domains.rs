@@ -190,8 +190,8 @@ pub fn domain_notes(conf: &Conf, domain: &Domain, used: bool) -> Vec<Text> {
     if exclusive > places {
         notes.push(
             sentence!(
-                "Not enough nodes: {exclusive} exclusive services each need their own node, but the domain \
-                     can use only {places}.",
+                "Not enough nodes: {exclusive} exclusive services each need their own node, but the number of \
+                     nodes available to this failover domain is only {places}.",
                 exclusive,
                 places
             )

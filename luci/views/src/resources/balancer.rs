@@ -75,8 +75,11 @@ const METHODS: [(&str, &str); 3] =
     [("masq", "NAT (masq)"), ("gate", "Direct routing (gate)"), ("ipip", "Tunnel (ipip)")];
 
 /// The schedulers that the form offers; the file can name any other.
-pub const SCHEDULERS: [(&str, &str); 3] =
-    [("wlc", "the least busy server"), ("wrr", "each server in turn"), ("sh", "the same server per client")];
+pub const SCHEDULERS: [(&str, &str); 3] = [
+    ("wlc", "the least busy server"),
+    ("wrr", "each server in turn"),
+    ("sh", "always the same server for a given client"),
+];
 
 /// The parts of a resource's form that only a load balancer has.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use crate::components::fields::{Field, Widget, field};
 const LABELS: &[(&str, &str)] = &[
     ("address", "IP address"),
     ("monitor_link", "Monitor link"),
-    ("sleeptime", "Wait after removal (seconds)"),
+    ("sleeptime", "Wait after removing the address (seconds)"),
     ("prefer_interface", "Preferred interface"),
     ("disable_rdisc", "Disable updates to static routes"),
     ("mountpoint", "Mount point"),
@@ -30,7 +30,7 @@ const LABELS: &[(&str, &str)] = &[
     ("former_images", "Former images"),
     ("updates", "Updates"),
     ("max_repairs", "Repairs"),
-    ("store", "Store for the volumes"),
+    ("store", "Directory for Docker volumes"),
     ("device", "Device"),
     ("fstype", "File system type"),
     ("options", "Mount options"),
@@ -166,7 +166,7 @@ pub fn isolation_fields(kind: &str, attributes: &Attributes) -> Vec<Field> {
         fields.push(make(
             "__overlap",
             "When the service moves",
-            "Choose to start the resource on the new node first only if it can safely run on several nodes at \
+            "Choose “start on the new node first” only for a resource that can safely run on several nodes at \
                  once, such as a web server with local files.",
             Widget::Choice(&[
                 ("", "stop, then start on the new node"),

@@ -174,8 +174,12 @@ impl RepositoryFields {
         let has_secret = !present.key_id.is_empty();
         let secret =
             field("secret", "Secret key", ("The secret key is stored only on the cluster nodes.", ""), String::new());
-        let endpoint = ("The HTTPS server of the bucket.", "s3.eu-central-1.amazonaws.com");
-        let authority = ("Only for a private CA. The file must exist on every node.", "");
+        let endpoint = ("The HTTPS server that hosts the S3 bucket.", "s3.eu-central-1.amazonaws.com");
+        let authority = (
+            "The CA certificate file, needed only if the S3 server uses a private CA. The file must exist on \
+             every node.",
+            "",
+        );
         let bucket = vec![
             kept(field("endpoint", "Endpoint", endpoint, entries.endpoint.clone()), &present.endpoint),
             kept(field("region", "Region", ("", "us-east-1"), entries.region.clone()), &present.region),
@@ -220,7 +224,7 @@ fn encryption_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<Fi
     let encrypt = field(
         "encrypt",
         "Encryption",
-        ("This cannot be changed after the repository is created.", ""),
+        ("You cannot change the encryption setting after the backup repository is created.", ""),
         chosen.to_owned(),
     );
     vec![
@@ -233,7 +237,8 @@ pub fn schedule_fields(entries: &BackupEntries, present: &BackupEntries) -> Vec<
     let schedule = "When backups run, in the time zone of the nodes. Examples: daily 02:00, weekly sunday 02:00, \
         hourly, every 6h.";
     let keep = "How far back in time you want to be able to restore, in days or weeks.";
-    let test = "For each test, a replica reads the whole backup repository, which may incur data transfer charges.";
+    let test =
+        "Each test restore makes a replica read the whole backup repository, which may incur data transfer charges.";
     let choices = [("", "not decided"), ("weekly", "every week"), ("off", "never; I accept the risk")];
     let is_decided = present.repository.is_empty() || !present.test.is_empty();
     vec![
@@ -267,7 +272,7 @@ pub fn restore_fields<'a>(
             ..field("node", "On node", (help, ""), entries.node.clone())
         },
     ];
-    fields.extend(is_test.then(|| field("stay", "Keep it readable for", (stay, ""), entries.stay.clone())));
+    fields.extend(is_test.then(|| field("stay", "Keep the restored copy for", (stay, ""), entries.stay.clone())));
     fields
 }
 

@@ -96,7 +96,9 @@ fn lines(database: &DatabaseStatus, copy: &CopyStatus) -> Vec<Text> {
         None => lines.extend(last_commit(copy)),
     }
     let kept = copy.figures.set_aside.iter();
-    lines.extend(kept.map(|folder| Text::from(sentence!("earlier data is kept in {folder}", folder))));
+    lines.extend(
+        kept.map(|folder| Text::from(sentence!("the previous data of this instance is kept in {folder}", folder))),
+    );
     lines
 }
 
@@ -210,10 +212,11 @@ fn mode_field(offer: &Offer, value: String) -> Field {
         ReplicationMode::Strict => "Always two copies",
         ReplicationMode::Async => "Asynchronous",
     };
-    let help = "With Synchronous, each commit waits for a replica if one is available; with Always two copies, it \
-        waits even if none is. With Asynchronous, commits do not wait, so a failover can lose the most recent \
-        ones.";
-    let only_async = "This server never waits for a replica. A failover can lose the last writes.";
+    let help = "In “Synchronous” mode, each commit waits for a replica unless none is available; in “Always two \
+        copies” mode, commits block until a replica is available. In “Asynchronous” mode, commits never wait, so a \
+        failover can lose the most recent ones.";
+    let only_async = "This type of database confirms writes without waiting for a replica, so a failover can lose \
+        the most recent writes.";
     let help = if offer.kind.is_like_redis() { only_async } else { help };
     Field {
         widget: Widget::Options,

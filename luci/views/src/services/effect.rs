@@ -37,7 +37,8 @@ impl Effect {
                 (sentence!("Restart {services}", services), text)
             }
             Command::Stop { .. } => {
-                let text = "The service stops. It may start again when a node joins or leaves.";
+                let text = "The service stops, but is not disabled. The cluster may start it again when a node \
+                    joins or leaves.";
                 (sentence!("Stop {services}", services), text)
             }
             Command::Disable { .. } => {

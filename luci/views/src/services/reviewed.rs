@@ -20,15 +20,16 @@ const DATA: &[(&str, &str)] =
     &[("replicated", "Replicated between two nodes"), ("shared", "On a file system that all nodes mount")];
 const IMAGES: &[(&str, &str)] = &[
     ("pull", "Pull and build new images"),
-    ("local", "The images now on the service's node"),
+    ("local", "The images already on the node that runs the service"),
     ("former", "The images from before the last update"),
     ("same", "The current images, without a restart"),
 ];
 pub(super) const FILES_HELP: &str = "Full paths of files or folders, separated by commas.";
 pub(super) const FILES_FROM_HELP: &str =
     "If the configuration files differ between nodes, choose the node to copy them from.";
-pub(super) const SPACE_HELP: &str = "Where each node stores its replica: NODE/GROUP (a volume group), NODE/DISK or \
-    NODE/file. The default is a volume group with enough free space, then an empty disk, then a file.";
+pub(super) const SPACE_HELP: &str = "Where each node stores its copy of the replicated folder: NODE/GROUP (an LVM \
+    volume group), NODE/DISK or NODE/file. By default, a node uses a volume group with enough free space if it has \
+    one, otherwise an empty disk, otherwise a file.";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
@@ -71,8 +72,8 @@ impl Form {
     pub fn introduction(self) -> &'static str {
         match self {
             Self::AddApplication => {
-                "Start the project with docker compose up on one node. The cluster takes it over, with its data and \
-                    images. Your Compose file is not changed."
+                "First start your Compose project on one node with docker compose up. The cluster then takes \
+                     over the project with its data and images, without changing your Compose file."
             }
             Self::UpdateApplication => "The images are copied to every node before the containers restart.",
             Self::RemoveApplication => {
@@ -84,12 +85,13 @@ impl Form {
             }
             Self::GrowFolder => "The service keeps running while the folder grows. You cannot shrink the folder later.",
             Self::RemoveFolder => {
-                "The files are kept in an ordinary folder on one node. The service can then run only on that node."
+                "Replication stops, and the files remain in an ordinary directory on one node. The service \
+                     can then run only on that node."
             }
             Self::SyncFiles => {
-                "The files are copied from one node to all others, which save the replaced files as an \
-                     earlier version; no server is reloaded. From then on, changes on the node that runs the \
-                     service are copied to the failover nodes automatically."
+                "The files are copied from one node to all others without reloading any server, and each node \
+                     keeps a backup of the files that are replaced. From then on, changes on the node that runs \
+                     the service are copied to the failover nodes automatically."
             }
         }
     }
@@ -170,9 +172,12 @@ impl FormSubject {
         let needed = |label: &str, help, example| Field { required: true, ..text(label, help, example) };
         match name {
             "name" if is_folder => needed("Name", "", ""),
-            "name" => {
-                needed("Service name", "A new name, or the name of an existing application to add the project to.", "")
-            }
+            "name" => needed(
+                "Service name",
+                "Enter a name for a new service, or the name of an existing application to which this Compose \
+                     project should be added.",
+                "",
+            ),
             "directory" => needed(
                 "Directory",
                 "The folder that contains the Compose file, or a folder that contains several running Compose \
@@ -192,8 +197,8 @@ impl FormSubject {
             ),
             "needed" => text(
                 "Containers that clients need",
-                "The service fails over only if one of these containers fails. The preview shows which \
-                     containers are chosen by default.",
+                "Only a failure of one of the containers listed here makes the service fail over. If you \
+                     leave this empty, the preview shows which containers are chosen.",
                 "web,db",
             ),
             "project" => {
@@ -215,9 +220,12 @@ impl FormSubject {
                 "Paths or file names that are not synchronized, so that each node keeps its own version.",
                 "*.local",
             ),
-            "also" => {
-                text("Files that contain a node name", "Files to synchronize even though they contain a node name.", "")
-            }
+            "also" => text(
+                "Files that contain a node name",
+                "Files that contain the name of a node are normally not synchronized. List any that should be \
+                     synchronized anyway.",
+                "",
+            ),
             "source" | "from" => {
                 let (label, help) =
                     if name == "from" { ("Use the files of", FILES_FROM_HELP) } else { ("Use the data of", "") };
@@ -230,13 +238,15 @@ impl FormSubject {
             ),
             "local" => text(
                 "Data that stays on each node",
-                "Paths and external volumes outside the application directory that do not move with the service.",
+                "List the external Docker volumes and the paths outside the application directory whose data \
+                     should stay on each node when the service moves.",
                 "",
             ),
             "store" => text(
-                "Store for the volumes",
-                "If the data is on a shared file system, enter a folder for the volumes. It must be outside \
-                     the application directory and mounted on all nodes.",
+                "Directory for Docker volumes",
+                "If the application's data is on a shared file system, enter a directory for its Docker \
+                     volumes. The directory must be mounted on all nodes and be outside the application \
+                     directory.",
                 "",
             ),
             "space" => text("Space for the replicas", SPACE_HELP, ""),

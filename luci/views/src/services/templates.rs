@@ -109,7 +109,7 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
         "space" => (super::reviewed::SPACE_HELP, ""),
         "files" => (super::reviewed::FILES_HELP, ""),
         "files_from" => (super::reviewed::FILES_FROM_HELP, ""),
-        "mountpoint" => ("Default: the data directory of the server, or a new directory in /srv.", ""),
+        "mountpoint" => ("Default: the server program's data directory, or a new directory in /srv.", ""),
         "unit" if is_server => ("Default: the systemd unit that your Linux distribution provides for this server.", ""),
         "units" => (
             "Additional systemd units that run together with the server, such as PHP-FPM or a timer. Separate \
@@ -118,8 +118,9 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
         ),
         "port" => ("The client check connects to this port. Default: a port of the running server.", ""),
         "page" => (
-            "A path or URL that works only when the back end is up. The cluster checks it, and every other \
-                 open port, but only reports failures and does not recover the service.",
+            "A path or URL that works only when the application behind the web server is up. The cluster \
+                 monitors this page and the other open ports of the server, but only reports their failures, \
+                 without restarting or moving the service.",
             "/health",
         ),
         "cloud" => (
@@ -133,18 +134,21 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
             "",
         ),
         "gateway" => (
-            "Used only if the service fails over without fencing: enter a router that the nodes can ping to test \
-             their connectivity, or none. Default: the default gateway of the nodes.",
+            "If the service fails over without fencing, enter a router that the nodes can ping to test their \
+                 connectivity, or the word “none”. Default: the default gateway of the nodes.",
             "",
         ),
-        "interface" => ("Required in AWS and Google Cloud.", "eth0"),
+        "interface" => ("The network interface is required in AWS and Google Cloud.", "eth0"),
         "route_table" => (
             "AWS only: the ID of the route table that routes the floating (overlay) IP. /usr/bin/aws must be \
                  installed on the nodes.",
             "rtb-0123456789abcdef0",
         ),
         "probe_port" => (super::databases::PROBE_HELP, "8008"),
-        "target" => ("Default: all machines in the subnet of the floating IP.", "10.0.0.0/24"),
+        "target" => (
+            "The clients that may mount the NFS export. Default: all machines in the subnet of the floating IP.",
+            "10.0.0.0/24",
+        ),
         _ => return Field { name: name.into(), hides_name: true, value, ..field },
     };
     Field { name: name.into(), hides_name: true, value, help: help.into(), placeholder: example.into(), ..field }

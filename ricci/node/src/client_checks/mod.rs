@@ -171,7 +171,10 @@ impl Request<'_> {
                 _ => connect(socket, LOOPBACK_LIMIT).await.is_ok(),
             };
             if is_open {
-                let text = sentence!("connection refused; the server listens on {socket}", socket = socket.to_string());
+                let text = sentence!(
+                    "connection refused; the server listens on the loopback address {socket} instead",
+                    socket = socket.to_string()
+                );
                 return Some(RequestFault { kind: FaultKind::Loopback, text });
             }
         }

@@ -82,7 +82,11 @@ async fn unsuitable_units(next: &LoadedConf, present: Option<&LoadedConf>) -> Ve
         }
     }
     for (unit, start) in unsuitable.at_boot {
-        let text = sentence!("{unit} is enabled at boot on this node, so it can run on two nodes", unit);
+        let text = sentence!(
+            "{unit} is enabled at boot on this node, so systemd could start it here while the cluster runs it on \
+             another node",
+            unit
+        );
         let hint = match (start.quadlet, next.conf.as_ref().and_then(|conf| servers::unguarded_service(conf, &unit))) {
             _ if configured.iter().any(|server| server.unit == unit && server.is_guarded) => continue,
             (Some(file), _) => sentence!(
@@ -98,7 +102,14 @@ async fn unsuitable_units(next: &LoadedConf, present: Option<&LoadedConf>) -> Ve
     }
     for unit in unsuitable.missing {
         let text = sentence!("the systemd unit {unit} does not exist on this node", unit);
-        tell(&unit, "agent-no-unit", text, sentence!("correct its name, or install it on every node of the service"));
+        tell(
+            &unit,
+            "agent-no-unit",
+            text,
+            sentence!(
+                "correct the name of the systemd unit, or install the unit on every node that can run the service"
+            ),
+        );
     }
     findings
 }
@@ -112,7 +123,7 @@ fn missing_scripts(next: &LoadedConf, present: Option<&LoadedConf>) -> Vec<Findi
         severity: Severity::Warning,
         place,
         text: sentence!("the script {path} does not exist on this node", path).into(),
-        hint: "correct its path, or install it on every node of the service".into(),
+        hint: "correct the path of the script, or install the script on every node that can run the service".into(),
     });
     findings.collect()
 }
@@ -186,12 +197,13 @@ fn unanswered(count: usize, place: ConfLocation) -> Finding {
         severity: Severity::Warning,
         place,
         text: sentence!(
-            "{count} resources, starting with this one, were not validated by their agents within {seconds}s",
+            "{count} resources, starting with this one, were not validated, because the resource agents did \
+                 not finish within {seconds}s",
             count,
             seconds = PATIENCE.as_secs()
         )
         .into(),
-        hint: "you can still apply the configuration; find out which agent hangs on this node".into(),
+        hint: "you can still apply the configuration, but find out which resource agent hangs on this node".into(),
     }
 }
 

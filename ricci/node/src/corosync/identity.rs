@@ -104,7 +104,11 @@ impl Difference {
                 configured = list(conf.nodes.iter().map(|node| (node.name.as_str(), Some(node.id))))
             ),
             Self::Votes(setting) => {
-                sentence!("corosync on {node} uses other quorum settings than cluster.conf ({setting})", node, setting)
+                sentence!(
+                    "corosync on {node} is running with quorum settings that differ from cluster.conf ({setting})",
+                    node,
+                    setting
+                )
             }
         };
         Alarm::new(AlarmKind::CorosyncDiffers, cause, remedy(node, corosync_conf), at)
@@ -151,7 +155,8 @@ pub fn other_times(node: &str, conf: &Conf, running: &RuntimeConf, at: Time) -> 
         wanted
     );
     let advice = sentence!(
-        "Set timeouts in cluster.conf, not in corosync.conf. To discard the edit, run on {host}:",
+        "Set timeouts in cluster.conf, not in corosync.conf. To discard the manual change to corosync.conf, \
+             run on {host}:",
         host = node
     );
     let remedy = Alarm::remedy_with(advice, "ccs --incversion && corosync-cfgtool -R".to_owned());
@@ -178,7 +183,7 @@ pub fn replaced_key(node: &str, key: &Path, at: Time) -> Alarm {
     let file = key.display().to_string();
     let cause = sentence!("The cluster key {file} on {node} was replaced after corosync started", file, node);
     let remedy = Alarm::remedy_with(
-        sentence!("Make sure that all nodes have this key, then run on {host}:", host = node),
+        sentence!("Make sure that all nodes have the new cluster key, then run on {host}:", host = node),
         RESTART.to_owned(),
     );
     Alarm::new(AlarmKind::CorosyncDiffers, cause, remedy, at)

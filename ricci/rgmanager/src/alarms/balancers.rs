@@ -30,7 +30,11 @@ pub(super) async fn run(Context { node, clock, reports }: Context, mut conf: wat
         let has_balancers = !files.is_empty();
         let found = off_loop(move || unserved(files)).await;
         let alarm = |(service, address): &(ServiceName, String)| {
-            let cause = sentence!("The load balancer on {node} has no real server for {address}", node, address);
+            let cause = sentence!(
+                "The load balancer on {node} has no real server (back end) available for {address}",
+                node,
+                address
+            );
             let remedy = sentence!(
                 "Check the real servers and their weights. See the ldirectord log on {node} for the cause",
                 node

@@ -28,7 +28,7 @@ const DIFFERENT_CHECKS: u32 = 4;
 /// The alarm for another cluster manager.
 pub(crate) fn other_manager(node: &str, Manager { name, unit, .. }: Manager, at: Time) -> Alarm {
     let cause = sentence!("{name} is running on {node}, and can start the same resources as rgmanager", name, node);
-    let remedy = sentence!("Use only one cluster manager.")
+    let remedy = sentence!("Do not run another cluster manager alongside rgmanager.")
         .with_command(sentence!("Run on {host}:", host = node), format!("systemctl disable --now {unit}"));
     Alarm::new(AlarmKind::OtherManager, cause, remedy, at)
 }

@@ -97,8 +97,9 @@ fn alarm(context: &Context, paths: &Paths, path: &Path, error: &str) -> Alarm {
             sentence!("{node} cannot write to {folder} ({error}), so it cannot save changes", node, folder, error);
         (AlarmKind::FilesUnwritable, cause)
     };
-    let remedy = sentence!("Free space or repair the file system before you stop or reboot another node.")
-        .with_command(sentence!("Check it on {node} with:", node), format!("findmnt -D -T {folder}"));
+    let remedy =
+        sentence!("Free up space or repair the file system on this node before you stop or reboot any other node.")
+            .with_command(sentence!("Check the file system on {node} with:", node), format!("findmnt -D -T {folder}"));
     Alarm::new(kind, cause, remedy, context.clock.now())
 }
 

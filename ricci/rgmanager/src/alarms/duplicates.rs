@@ -160,7 +160,8 @@ impl Duplicates {
                 owner
             );
             let remedy = sentence!(
-                "Find out what added the address, and remove the address from the network configuration of {node}",
+                "Find out what added the floating IP address to {node}, and remove the address from the \
+                     network configuration of that node",
                 node
             );
             self.removed.insert(found.address, alarm(cause, remedy));
@@ -175,7 +176,11 @@ impl Duplicates {
             owner
         );
         let command = format!("ip address del {address}/{} dev {}", found.prefix, link.name);
-        let remedy = sentence!("Log in to {node} and remove the address, unless the node itself needs it.", node);
+        let remedy = sentence!(
+            "Log in to {node} and remove the service's IP address, unless the node needs that address for its own \
+             use.",
+            node
+        );
         Some(alarm(cause, remedy.with_command(sentence!("Run on {host}:", host = node), command)))
     }
 

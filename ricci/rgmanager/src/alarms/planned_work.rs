@@ -17,7 +17,10 @@ pub(super) async fn run(Context { node, clock, reports }: Context, mut down: Dow
         let alarm = |(service, work): &(ServiceName, Sentence)| {
             let name = service.bare();
             let cause = sentence!("{name} is interrupted on {node}, because {work}", name, node, work);
-            let remedy = sentence!("Wait for that operation to finish, or relocate the service");
+            let remedy = sentence!(
+                "Wait for the operation that interrupts the service to finish, or relocate the service to another \
+                 node"
+            );
             Alarm { service: Some(service.clone()), ..Alarm::new(AlarmKind::Other, cause, remedy, clock.now()) }
         };
         let alarms = down.borrow().values().map(alarm).collect();

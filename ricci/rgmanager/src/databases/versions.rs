@@ -38,8 +38,8 @@ pub(crate) fn refuse_move(status: &ClusterStatus, command: &Command) -> Option<R
     let stranded: Option<Vec<_>> = targets.map(|it| Some((&it.node, database.stranded_by(&it.node)?))).collect();
     let (node, older) = stranded?.into_iter().next()?;
     let text = sentence!(
-        "{name} was not moved, because {older} could not replicate from the newer database version on {node}. \
-             To upgrade {older}, begin with: clusvcadm --standby {older}",
+        "{name} was not moved, because {node} has a newer database version from which {older} could not \
+             replicate. To upgrade {older}, begin with: clusvcadm --standby {older}",
         name = service.bare(),
         older,
         node

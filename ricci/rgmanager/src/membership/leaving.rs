@@ -64,28 +64,28 @@ pub(crate) fn alarms(node: &str, status: &ClusterStatus) -> Vec<Alarm> {
     }
     let alarm = |service: &ServiceStatus| {
         let name = service.name.bare();
-        let (cause, remedy) = if service.frozen
-            && (service.unstopped_on.is_none() || service.state == ServiceState::Disabled)
-        {
-            let advice = sentence!("To let {name} move, run on any member:", name);
-            (
-                sentence!("{node} cannot leave the cluster or shut down while {name} is frozen", node, name),
-                Alarm::remedy_with(advice, format!("clusvcadm -U {}", shell_word(&service.name))),
-            )
-        } else {
-            (
-                sentence!(
-                    "{node} cannot leave the cluster or shut down, because {name} does not stop there",
-                    node,
-                    name
-                ),
-                sentence!(
-                    "Stop {name} manually on {node}. A shutdown continues after one minute, and {node} is then fenced.",
-                    name,
-                    node
-                ),
-            )
-        };
+        let (cause, remedy) =
+            if service.frozen && (service.unstopped_on.is_none() || service.state == ServiceState::Disabled) {
+                let advice = sentence!("To unfreeze {name} so that it can move, run on any cluster node:", name);
+                (
+                    sentence!("{node} cannot leave the cluster or shut down while {name} is frozen", node, name),
+                    Alarm::remedy_with(advice, format!("clusvcadm -U {}", shell_word(&service.name))),
+                )
+            } else {
+                (
+                    sentence!(
+                        "{node} cannot leave the cluster or shut down, because {name} fails to stop on that node",
+                        node,
+                        name
+                    ),
+                    sentence!(
+                        "Stop {name} manually on {node}. Otherwise, if {node} is shutting down, the shutdown \
+                         continues after one minute and the node is then fenced.",
+                        name,
+                        node
+                    ),
+                )
+            };
         Alarm { service: Some(service.name.clone()), ..Alarm::new(AlarmKind::LeaveWaits, cause, remedy, status.at) }
     };
     services_here(status).into_iter().filter(|it| it.frozen || it.unstopped_on.is_some()).map(alarm).collect()

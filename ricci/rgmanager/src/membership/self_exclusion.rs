@@ -65,7 +65,11 @@ impl Withdrawal {
         let (cause, advice) = match missing.is_empty() {
             true => (
                 sentence!("{host} has temporarily left the cluster, because it cannot join {others}", host, others),
-                sentence!("Compare the node lists and the MTU of the nodes. To try again now, run on {host}:", host),
+                sentence!(
+                    "Check that all nodes have the same corosync node list and the same network MTU. To try to \
+                     rejoin the cluster now, run on {host}:",
+                    host
+                ),
             ),
             false => (
                 sentence!(
@@ -75,7 +79,8 @@ impl Withdrawal {
                     absent
                 ),
                 sentence!(
-                    "Repair the network between {host} and {absent}. To try again now, run on {host}:",
+                    "Repair the network between {host} and {absent}. To try to rejoin the cluster now, run on \
+                         {host}:",
                     host,
                     absent
                 ),

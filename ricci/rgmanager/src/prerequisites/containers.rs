@@ -199,7 +199,10 @@ impl Docker {
             node,
             owner
         );
-        let remedy = sentence!("Find out what started them. Use docker compose only on the node that runs the service");
+        let remedy = sentence!(
+            "Find out what started the containers on the wrong node. Use docker compose only on the node that \
+             runs the service"
+        );
         let alarm = Alarm {
             service: Some(one.service.clone()),
             ..Alarm::new(AlarmKind::DuplicateContainer, cause, remedy, now)

@@ -126,7 +126,7 @@ fn of_room(name: &str, directory: &Path, node: &NodeName) -> Option<Fault> {
     } else {
         return None;
     };
-    let remedy = sentence!("Delete files, or grow the folder.")
+    let remedy = sentence!("Delete files from the replicated folder, or increase its size.")
         .with_command(sentence!("Run:"), format!("ccs -h {node} --growfolder {name} SIZE"));
     Some(Fault { topic: Some(AlarmTopic::FolderSpace { folder: name.to_owned() }), ..Fault::new(cause, remedy) })
 }

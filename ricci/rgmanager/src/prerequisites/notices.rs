@@ -10,8 +10,8 @@ use node::applications::compose::Notice;
 /// For volumes in the directory.
 pub(super) fn exposed(application: &Application, service: &ServiceName, node: &NodeName) -> (Sentence, Sentence) {
     let remedy = sentence!(
-        "Moving the volumes restarts the service and changes the path that you need to back up. To move them, \
-             run: ccs -h {node} --movevolumes {name}",
+        "Moving the Docker volumes out of the application directory restarts the service and changes the path \
+             that you need to back up. To move them, run: ccs -h {node} --movevolumes {name}",
         node,
         name = model::rhel6_text::shell_word(service.bare())
     );
@@ -31,16 +31,17 @@ pub(super) fn texts(
         Notice::Failing { container } => (
             sentence!("The container {container} of {name} is failing on {node}", container, name, node),
             sentence!(
-                "The service does not fail over, because this container is not in the list of containers that \
-                     clients need. See: docker logs {container}",
+                "The service does not fail over, because this container is not listed in the setting \
+                     “Containers that clients need”. See: docker logs {container}",
                 container
             ),
         ),
         Notice::Slow { container } => (
             not_ready_text(container, name, node.as_str()),
             sentence!(
-                "The container may be migrating data; the cluster waits up to {seconds} s (start_wait) for it \
-                     unless you disable the service. See: docker logs {container}",
+                "The container may still be migrating data; unless you disable the service, the cluster waits \
+                     up to {seconds} s (start_wait) for the container to become ready. See: docker logs \
+                     {container}",
                 seconds = application.start_wait().as_secs(),
                 container
             ),
@@ -76,8 +77,8 @@ pub(super) fn texts(
             ),
             sentence!(
                 "To keep the new data, delete the folder with the previous data on {node}. To go back to the \
-                     previous data, freeze the service, stop the containers, and replace {present} with that \
-                     folder",
+                     previous data, freeze the service, stop the containers, and move the folder with the \
+                     previous data into the place of {present}",
                 node,
                 present = format!("{}/{volume}", application.volumes_folder())
             ),
@@ -97,8 +98,8 @@ pub(super) fn texts(
         ),
         Notice::Withheld { names } => (
             sentence!(
-                "{name} no longer starts these services from its Compose profiles, because they may be \
-                     one-time jobs: {names}",
+                "{name} no longer starts the following Compose services, because they belong to Compose \
+                     profiles and may be one-time jobs: {names}",
                 name,
                 names
             ),
@@ -110,13 +111,15 @@ pub(super) fn texts(
         ),
         Notice::Skipped { part } => (
             sentence!(
-                "{part} runs on {node}, but will not move with {name}, because it is listed in the skip setting",
+                "The Compose service {part} runs on {node}, but will not move with {name}, because it is \
+                     listed in the skip setting",
                 part,
                 node,
                 name
             ),
             sentence!(
-                "Stop it, or remove it from skip in the Compose resource and run: ccs -h {node} --updateapp {name} images=local",
+                "Stop that Compose service, or remove it from the skip setting of the Compose resource and \
+                     run: ccs -h {node} --updateapp {name} images=local",
                 node,
                 name
             ),
@@ -128,7 +131,8 @@ pub(super) fn texts(
                 mounts
             ),
             sentence!(
-                "If that is a mistake, correct the files in {directory}. To apply it now, run: clusvcadm -R {name}",
+                "If the change to the mounts is a mistake, correct the Compose files in {directory}. To apply \
+                     the change now, run: clusvcadm -R {name}",
                 directory,
                 name
             ),
@@ -140,7 +144,8 @@ pub(super) fn texts(
                 name
             ),
             sentence!(
-                "On {node}, restore {path} from a backup, or create that folder for an empty volume. Then run: clusvcadm -R {name}",
+                "On {node}, restore {path} from a backup, or create that folder to start with an empty \
+                     volume. Then run: clusvcadm -R {name}",
                 node,
                 path = format!("{}/{volume}", application.volumes_folder()),
                 name
@@ -153,7 +158,8 @@ pub(super) fn texts(
                 path = application.without_store().data_folder()
             ),
             sentence!(
-                "If you do not need their data, delete that folder on {node}. Backups of volumes are now restored to {path}",
+                "If you do not need the data in the unused volumes, delete their folder on {node}. From now \
+                     on, restore backups of volumes to {path}",
                 node,
                 path = application.volumes_folder()
             ),
@@ -161,8 +167,9 @@ pub(super) fn texts(
         Notice::NameTaken { volume } => (
             sentence!("The volume {volume} on {node} differs from the data that {name} uses", volume, node, name),
             sentence!(
-                "docker compose would use this volume instead of the data of the service. Save what you need \
-                     from the volume, then run on that node: docker volume rm {volume}",
+                "If you ran docker compose manually, it would use this Docker volume instead of the data of \
+                     the cluster service. Save what you need from the volume, then run on that node: docker \
+                     volume rm {volume}",
                 volume
             ),
         ),

@@ -265,7 +265,7 @@ mod tests {
         let watched =
             WatchedService { is_declared: true, due: None, is_asked: false, fault: None, skipped: Vec::new() };
         lock(&watch.services).insert(look.service.clone(), watched);
-        let text = || sentence!("the test of the files returned no result");
+        let text = || sentence!("the test of the synchronized files returned no result");
         let mut now = Instant::now();
         let shown = looks.split(' ').map(|word| {
             let seen = match word {

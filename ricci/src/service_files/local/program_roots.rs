@@ -243,7 +243,7 @@ pub(super) fn find(all: &[ProgramHints], is_allowed: impl Fn(&str) -> bool) -> P
     let reasons = [
         (elsewhere, sentence!("only folders below /opt, /srv, /usr/local, /var/www and /home are compared")),
         (mixed, sentence!("the folder includes storage, or files that are synchronized for another service")),
-        (surplus, sentence!("the comparison has reached its limits")),
+        (surplus, sentence!("there are too many folders or files to compare between the nodes")),
     ];
     for (paths, why) in reasons.into_iter().filter(|(paths, _)| !paths.is_empty()) {
         roots.skipped.push(sentence!(
@@ -253,7 +253,7 @@ pub(super) fn find(all: &[ProgramHints], is_allowed: impl Fn(&str) -> bool) -> P
         ));
     }
     for name in used.unclear {
-        roots.skipped.push(sentence!("the programs whose paths {name} builds from variables", name));
+        roots.skipped.push(sentence!("the programs that {name} calls through a path that contains variables", name));
     }
     roots
 }

@@ -152,7 +152,7 @@ async fn perform(app: &App, step: FolderStep) -> Result<Sentence, ApiError> {
 async fn copy(name: &str, source: &str, target: &str, pass: Pass) -> Result<(), ApiError> {
     tree_copy::copy(name, Path::new(source), Path::new(target), pass).await.map_err(|error| {
         ApiError::refused(sentence!(
-            "cannot copy the files of the folder {name}: {why}",
+            "cannot copy the files of the replicated folder {name}: {why}",
             name,
             why = format!("{error:#}")
         ))
@@ -208,7 +208,7 @@ async fn require_at_rest(directory: &str) -> Result<(), ApiError> {
         return Ok(());
     }
     Err(ApiError::refused(sentence!(
-        "{writers} still writes to files in {directory}; stop it, or make it a part of the service",
+        "{writers} still writes to files in {directory}; stop that program, or add it to the cluster service",
         writers,
         directory
     )))
@@ -308,7 +308,7 @@ async fn unpack(name: &str, in_place: bool) -> Result<Sentence, ApiError> {
         (DataState::Unreadable, _) => {
             let remedy = state_text::repair(name);
             return Err(ApiError::refused(sentence!(
-                "cannot read the file system of the folder {name}. {remedy}",
+                "cannot read the file system of the replicated folder {name}. {remedy}",
                 name,
                 remedy
             )));

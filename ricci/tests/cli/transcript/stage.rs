@@ -505,7 +505,8 @@ fn refusal(severity: Severity) -> Finding {
     let place = ConfLocation { line: 12, column: 5, path: "/cluster/rm/service[@name='web']/ip".into() };
     let text =
         "ocf:heartbeat:IPaddr2 rejects ip:10.1.1.9 of service:web (validate-all returned 6, not configured): no device";
-    let hint = "correct the parameter; if the agent is wrong, you can apply the configuration anyway";
+    let hint = "correct the parameter; if you are sure that its value is right, you can apply the configuration \
+        even though the resource agent rejects it";
     Finding { rule: "agent-refuses".into(), severity, place, text: text.into(), hint: hint.into() }
 }
 

@@ -41,7 +41,7 @@ pub(super) fn parse(specification: &str, place: SourceLocation, report: &mut Rep
         fields.next();
         if has_gap {
             let text = sentence!(
-                "two slashes separate {address} from its prefix length, so Heartbeat does not use it",
+                "Heartbeat ignores the prefix length of {address}, because it follows two slashes instead of one",
                 address
             );
             report.warning(place, "prefix-misplaced", text, sentence!("read as /{prefix}", prefix));

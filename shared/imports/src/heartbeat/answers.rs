@@ -80,12 +80,14 @@ fn controls(question: &Question, nodes: &[NodeName]) -> Vec<Control> {
     let switch = |label: &str| vec![Control { key: question.rule.to_owned(), label: label.into(), is_switch: true }];
     let field = |key: String, label: Text| Control { key, label, is_switch: false };
     match question.rule {
-        "lone-start" => switch("Yes, after it has fenced the other node. This requires working fencing."),
-        "watchdog" => switch("Yes, with /dev/watchdog. Its driver needs a timeout of 15 s or more."),
+        "lone-start" => {
+            switch("Yes, but only after the node has fenced the unreachable node. This requires working fencing.")
+        }
+        "watchdog" => switch("Yes, use /dev/watchdog. The watchdog driver needs a timeout of 15 s or more."),
         "ping" => switch("Yes, move the services"),
-        "quiescent" => switch("Yes, keep its connections and send it no new ones"),
+        "quiescent" => switch("Yes, keep the existing connections to the failed server, but send it no new ones"),
         "connections" => switch("Yes, start the load balancer before its addresses"),
-        "interface-name" => switch("No, find the interface by the address"),
+        "interface-name" => switch("No, choose the interface that matches the IP address"),
         "quorum-device" => vec![field(question.rule.to_owned(), "Host that runs corosync-qnetd".into())],
         "second-link" => {
             let label = |node: &NodeName| Text::from(sentence!("Second address of {node}", node));

@@ -34,7 +34,7 @@ pub fn read(text: &str, mode: Option<u32>, report: &mut Report) {
             }
             _ => {
                 if selected.is_none() {
-                    let text = "the key comes before the auth line, where Heartbeat does not find it";
+                    let text = "Heartbeat does not find this key, because it comes before the auth line";
                     report.warning(File::Authkeys.line(line.number), "key-before-auth", text, NEW_KEY);
                 }
                 keys.extend(words[0].parse::<u32>().ok().filter(|_| selected.is_some()));
@@ -49,7 +49,7 @@ pub fn read(text: &str, mode: Option<u32>, report: &mut Report) {
             report.warning(File::Authkeys.whole(), "auth-missing", text, NEW_KEY);
         }
         Some((line, number)) if number.is_none_or(|number| !keys.contains(&number)) => {
-            let text = "auth selects a key that the file does not contain";
+            let text = "the auth line selects a key that the file does not contain";
             report.warning(File::Authkeys.line(line), "key-missing", text, NEW_KEY);
         }
         Some(_) => {}

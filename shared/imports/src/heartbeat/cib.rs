@@ -80,8 +80,8 @@ fn report_constraints(document: &Document, report: &mut Report) {
                  requires this.",
                 id
             );
-            let default =
-                "the services are imported as independent; to start one after another, set its depend attribute";
+            let default = "the services are imported as independent of each other; to make a service wait for another \
+                     one, set its depend attribute";
             report.ask(place(document, constraint), "constraint", question, default);
         }
     }

@@ -63,7 +63,8 @@ pub(super) fn check_renamed(
     let words = entries.iter().filter(|entry| entry.name == "node").flat_map(Entry::words).map(String::as_str);
     let known: BTreeSet<String> = words.chain(homes.iter().copied()).map(str::to_lowercase).collect();
     for old in renamed.keys().filter(|old| !known.contains(*old)) {
-        let text = sentence!("{name} cannot be renamed: the files have no such node", name = short(old));
+        let text =
+            sentence!("{name} cannot be renamed: the imported files contain no node with that name", name = short(old));
         report.error(File::HaCf.whole(), "node-unknown", text, "correct the old name");
     }
 }
@@ -161,13 +162,16 @@ fn fate_of_setting(entry: &Entry, settings: &Settings, nodes: &[NodeName]) -> Op
             let detection = seconds(detection_ms(token).next_multiple_of(100));
             sentence!("a failed node is noticed after about {detection} (token {token} ms)", detection, token).into()
         }
-        "initdead" => {
-            sentence!("a node that is missing at startup is fenced after {time}", time = seconds(settings.initdead_ms))
-                .into()
-        }
+        "initdead" => sentence!(
+            "a node that has not joined {time} after the cluster starts is fenced",
+            time = seconds(settings.initdead_ms)
+        )
+        .into(),
         "auto_failback" | "nice_failback" if !settings.has_crm => match settings.failback {
-            Failback::Off => "services stay where they are when their home node returns".into(),
-            Failback::On | Failback::Legacy => "services return to their home node".into(),
+            Failback::Off => "services stay where they are when their preferred node comes back online".into(),
+            Failback::On | Failback::Legacy => {
+                "services return to their preferred node when it comes back online".into()
+            }
         },
         _ => return None,
     };
@@ -178,14 +182,14 @@ fn fate_of_setting(entry: &Entry, settings: &Settings, nodes: &[NodeName]) -> Op
 fn fate_of_part(entry: &Entry) -> (Outcome, Text) {
     let (outcome, reason) = match entry.name {
         "cluster" => (Outcome::Used, "name of the cluster"),
-        "logfacility" if FACILITIES.contains(&entry.word()) => (Outcome::Used, "corosync logs to this facility"),
-        "logfacility" => (Outcome::Dropped, "corosync does not have this facility"),
+        "logfacility" if FACILITIES.contains(&entry.word()) => (Outcome::Used, "corosync logs to this syslog facility"),
+        "logfacility" => (Outcome::Dropped, "corosync does not support this syslog facility"),
         "bcast" | "udp" | "ucast" | "ucast6" | "mcast" | "mcast6" => (Outcome::Translated, "nodes connect by hostname"),
         "serial" => (Outcome::Dropped, "corosync has no serial links"),
         "tipc" | "rds" => (Outcome::Dropped, "corosync does not support this kind of link"),
         "warntime" => (Outcome::Dropped, "corosync logs late messages automatically"),
         "respawn" | "failfast" => (Outcome::Dropped, "the cluster does not start this program"),
-        "watchdog" => (Outcome::Dropped, "the watchdog needs a longer timeout than before"),
+        "watchdog" => (Outcome::Dropped, "the new cluster needs a longer watchdog timeout than Heartbeat did"),
         "quorum_server" => (Outcome::Dropped, "a quorum device replaces the quorum server"),
         "crm" | "pacemaker" if parse_switch(entry.word()) == Some(false) => (Outcome::Used, "haresources is used"),
         "crm" | "pacemaker" => (Outcome::Dropped, "haresources is not used"),

@@ -36,7 +36,8 @@ fn ask_about_lone_start(settings: &Settings, entries: &[Entry], report: &mut Rep
              them after {time}, even if the other node was still running them.",
         time = seconds(settings.initdead_ms)
     );
-    let default = "no, it waits for the other node; with working fencing, set wait_for_all=\"0\" in <cman>";
+    let default = "no, the node waits for the other node; to let it start alone, make sure that fencing works and set \
+         wait_for_all=\"0\" in <cman>";
     report.ask(place, "lone-start", text, default);
 }
 
@@ -46,7 +47,7 @@ pub(super) fn start_alone(settings: &Settings, report: &mut Report) -> Edit {
     let time = seconds(wait_s.saturating_mul(1000));
     report.set_default(
         "lone-start",
-        sentence!("the node starts only the services that need no fencing, after waiting {time}", time),
+        sentence!("the node waits {time}, and then starts only the services that need no fencing", time),
     );
     Edit::SetRm { attributes: changes([(START_ALONE_AFTER, wait_s.to_string().as_str())]) }
 }
@@ -58,7 +59,10 @@ fn ask_about_programs(entries: &[Entry], report: &mut Report) {
             continue;
         }
         let helper = HELPERS.iter().find(|(name, _)| *name == program);
-        let default = helper.map_or("not started; create a systemd unit with Restart=always", |(_, default)| default);
+        let default = helper.map_or(
+            "the cluster does not start this program; if you need it, create a systemd unit with Restart=always",
+            |(_, default)| default,
+        );
         report.ask(place(entry), "program", sentence!("Is {program} still needed?", program = short(program)), default);
     }
     if let Some(entry) = find(entries, "watchdog") {

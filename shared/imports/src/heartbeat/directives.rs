@@ -37,7 +37,7 @@ const CORE: &str = "internal Heartbeat setting";
 const CRM: &str = "applies only to Heartbeat clusters with the setting crm on";
 const LOGS: &str = "logs go to the journal: journalctl -u rgmanager -u corosync";
 const SCHEDULING: &str = "corosync sets its own priority";
-const SIZES: &str = "messages are small and need no compression";
+const SIZES: &str = "cluster messages are small and need no compression";
 const PORT: &str = "corosync uses UDP ports 5405 and up";
 
 pub(super) const DIRECTIVES: &[Directive] = &[
@@ -103,7 +103,7 @@ pub(super) const DIRECTIVES: &[Directive] = &[
     dropped("log_badpack", CORE),
     dropped("syslogmsgfmt", CORE),
     dropped("use_apphbd", CORE),
-    dropped("env", "set variables in the unit or script of the service"),
+    dropped("env", "set environment variables in the systemd unit or script of the service"),
 ];
 
 /// Looks up a directive.

@@ -45,19 +45,20 @@ pub(super) fn translate(text: &str, place: SourceLocation, report: &mut Report) 
         );
     }
     if director.setting("quiescent").is_none() {
-        let question = "Should connections to a real server continue after it has failed a check?";
+        let question = "Should existing connections to a real server (a back end of the load balancer) stay open \
+            after that server fails a health check?";
         let default = "no: ldirectord removes the server at once, unless the file contains quiescent=yes";
         report.ask(File::Ldirectord.whole(), "quiescent", question, default);
     }
     let settings = director.services.iter().flat_map(|service| &service.settings);
     if let Some(setting) = settings.into_iter().find(|setting| matches!(setting.name.as_str(), "passwd" | "secret")) {
         let question = "Should everyone who can view the cluster be able to read the passwords in ldirectord.cf?";
-        let default =
-            "yes, the file becomes a part of cluster.conf; to avoid this, use checktype = external with a script";
+        let default = "yes, ldirectord.cf is stored in cluster.conf, including its passwords; to avoid this, use \
+                 checktype = external and keep the passwords in the script";
         report.ask(File::Ldirectord.line(setting.line), "ldirectord-password", question, default);
     }
     let question = "ldirectord: is the package ldirectord installed on every node?";
-    report.ask(place, "resource", question, "the service starts only on nodes that have it");
+    report.ask(place, "resource", question, "the service starts only on nodes where ldirectord is installed");
     let config = repair(text);
     spec("lvs", [("config", config.as_str())].into_iter())
 }

@@ -10,7 +10,12 @@ pub(super) fn report_dropped(name: &str, values: &[impl AsRef<str>], place: Sour
     if !values.is_empty() {
         let text =
             sentence!("{name} has values that are not imported: {values}", name, values = short(&values.join(" ")));
-        report.warning(place, "argument-dropped", text, "check whether they are still needed");
+        report.warning(
+            place,
+            "argument-dropped",
+            text,
+            "check whether you still need the values that are not imported",
+        );
     }
 }
 
@@ -22,6 +27,11 @@ pub(super) fn report_dropped_parameters(name: &str, names: &[&str], place: Sourc
             name = short(name),
             names = names.iter().take(20).map(|name| short(name)).collect::<Vec<_>>().join(", ")
         );
-        report.warning(place, "argument-dropped", text, "check whether they are still needed");
+        report.warning(
+            place,
+            "argument-dropped",
+            text,
+            "check whether you still need the values that are not imported",
+        );
     }
 }

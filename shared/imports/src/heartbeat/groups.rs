@@ -88,14 +88,22 @@ fn draft<'g>(group: &'g Group, cluster: Cluster<'g>, names: &mut Names, report: 
     if home.is_none() && !group.home.is_empty() {
         draft.is_complete = false;
         let known: Vec<&str> = cluster.nodes.iter().take(10).map(NodeName::as_str).collect();
-        let text =
-            sentence!("{name} is not a node of ha.cf ({nodes})", name = short(&group.home), nodes = known.join(", "));
+        let text = sentence!(
+            "{name} is not one of the nodes listed in ha.cf ({nodes})",
+            name = short(&group.home),
+            nodes = known.join(", ")
+        );
         let hint = "node names must match the output of uname -n; correct them, or import again with OLD=NEW for each wrong name";
         report.error(place, "node-unknown", text, hint);
     }
     if group.resources.is_empty() {
         draft.is_complete = false;
-        report.error(place, "group-empty", "the group has no resources", "add them or remove the line");
+        report.error(
+            place,
+            "group-empty",
+            "the group has no resources",
+            "add resources to the group, or remove its line",
+        );
     }
     for resource in group.resources.iter().take(RESOURCES_MAX) {
         add(resource, &mut draft, (cluster.ground, place), report);

@@ -65,7 +65,8 @@ pub(super) fn report_links(links: &[Link], nodes: usize, report: &mut Report) {
     let are_all_reached = links.iter().any(|link| link.is_shared);
     for link in links.iter().filter(|link| !are_all_reached && link.unicasts > 0 && link.unicasts + 1 == nodes) {
         let text = sentence!(
-            "{link} has no ucast line for one of the {nodes} nodes; if all nodes use this file, one of them receives no heartbeats",
+            "{link} has no ucast line for one of the {nodes} nodes; if all nodes use this same ha.cf, that \
+                 node receives no heartbeats",
             link = link.name,
             nodes
         );
@@ -78,10 +79,15 @@ pub(super) fn report_links(links: &[Link], nodes: usize, report: &mut Report) {
     let names = names.join(", ");
     let text = match links.iter().any(|link| link.is_serial) {
         true => sentence!(
-            "Heartbeat used {names}. Corosync has no serial links. Which second network or direct cable connects the nodes?",
+            "Heartbeat used {names} to connect the nodes, but corosync does not support serial links. Which \
+                 second network or direct cable connects the nodes?",
             names
         ),
-        false => sentence!("Heartbeat used {names}. What is the second address of each node?", names),
+        false => sentence!(
+            "Heartbeat used {names} to connect the nodes. Which IP address should each node use for a second \
+             cluster link?",
+            names
+        ),
     };
     let default = "the cluster uses one link, on the addresses that the node names resolve to; add a second link \
         with ccs --addalt NODE ADDRESS";

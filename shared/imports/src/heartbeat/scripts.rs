@@ -101,7 +101,10 @@ const SHIPPED: &[(&str, Successor)] = &[
     ("Delay", agent(&[("type", "Delay")], 0, &["startdelay", "stopdelay"])),
     ("OCF", Successor::Missing("add a resource of type ocf with the parameters from /etc/ha.d/conf/OCF")),
     ("ldirectord", agent(&[("type", "ldirectord")], 0, &["configfile"])),
-    ("LVSSyncDaemonSwap", Successor::Needless("the load balancer synchronizes its connections itself")),
+    (
+        "LVSSyncDaemonSwap",
+        Successor::Needless("the load balancer resource synchronizes its connection table between the nodes by itself"),
+    ),
     ("hto-mapfuncs", Successor::Needless("it is a library and not a resource")),
 ];
 
@@ -145,13 +148,15 @@ const QUESTIONS: &[(&str, &str, &str)] = &[
     ),
     (
         "keepalived",
-        "keepalived: does keepalived.conf contain a vrrp_instance? Then keepalived moves addresses, too.",
+        "keepalived: does keepalived.conf contain a vrrp_instance? If so, both keepalived and the cluster \
+             will move IP addresses.",
         "the service starts keepalived with its current configuration; remove the vrrp_instance, or remove \
              keepalived from the service if it has no other job",
     ),
     (
         "mysqld",
-        "mysqld: do all tables use InnoDB with innodb_flush_log_at_trx_commit = 1? Others lose data when a node fails.",
+        "mysqld: do all tables use InnoDB with innodb_flush_log_at_trx_commit = 1? If not, data can be lost \
+             when a node fails.",
         "the database is used as it is",
     ),
 ];
@@ -306,7 +311,8 @@ fn translate_script(
     }
     if !resource.arguments.is_empty() {
         return Translation::Missing(sentence!(
-            "the cluster cannot pass arguments to an init script; write a script that contains the arguments"
+            "the cluster cannot pass arguments to an init script; write a wrapper script that calls it with \
+                 the arguments"
         ));
     }
     if ground.own_scripts.iter().any(|own| own == script) {
@@ -320,14 +326,15 @@ fn translate_script(
             place,
             "script-status",
             text,
-            "the script is imported; Heartbeat checked its output, but this cluster checks its exit code",
+            "the script is imported; note that this cluster checks the exit code of \"status\", whereas \
+                 Heartbeat checked its output",
         );
         return Translation::Resource(spec("script", [("file", file.as_str())].into_iter()));
     }
     let unit = UNITS.iter().find(|(name, _)| *name == script).map_or(script, |(_, unit)| unit);
     if unit != script {
         let text = sentence!("{script}: is the systemd unit named {unit}.service on your nodes?", script, unit);
-        let default = sentence!("{unit}, as on Debian", unit).into();
+        let default = sentence!("the import uses {unit}, the name of the unit on Debian", unit).into();
         let unit = Some(unit.to_owned());
         report.questions.push(Question {
             rule: "unit-name",

@@ -118,12 +118,13 @@ pub(super) fn seconds(ms: u64) -> String {
 fn read_failback(entries: &[Entry], report: &mut Report) -> Failback {
     let found = entries.iter().rev().find(|entry| matches!(entry.name, "auto_failback" | "nice_failback"));
     let Some(entry) = found else {
-        let text = "auto_failback is missing, so services always return to their home node";
+        let text = "auto_failback is not set, so services always return to their preferred node";
         report.note(
             File::HaCf.whole(),
             "failback-missing",
             text,
-            "this behavior is kept; to change it, set nofailback in the failover domains",
+            "the imported services also return to their preferred node; to prevent that, set nofailback in \
+                 the failover domains",
         );
         return Failback::Legacy;
     };
@@ -147,7 +148,7 @@ fn check_order(entries: &[Entry], report: &mut Report) {
         let setting = entries.iter().enumerate().find(|(_, entry)| entry.name == setting);
         if let Some((_, entry)) = setting.filter(|(index, _)| *index > link) {
             let text = sentence!(
-                "{directive} comes after the link on line {line} and does not apply to it",
+                "{directive} does not apply to the cluster link on line {line}, because it comes after that line",
                 directive = entry.name,
                 line = entries[link].line
             );

@@ -58,7 +58,10 @@ fn identities(resource: &ResourceSpec) -> Vec<(String, String)> {
 fn leave_out(resource: &ResourceSpec, draft: &mut Draft<'_>, other: &str, report: &mut Report) {
     draft.is_complete = false;
     let text = sentence!("{resource} is also used by {other}", resource = label(resource), other);
-    let hint = sentence!("left out of {service}, which does not start automatically", service = draft.name);
+    let hint = sentence!(
+        "the resource is left out of {service}, and that service does not start automatically",
+        service = draft.name
+    );
     report.error(draft.group.place, "resource-shared", text, hint);
 }
 

@@ -113,7 +113,8 @@ pub(super) fn edits(
             known.extend((index == known.len()).then_some(device));
             let device = device_name(node, index);
             Ok(sentence!(
-                "fence device {device} with {agent} for {node}; test it before the switch",
+                "imported as the fence device {device} for {node}, with the agent {agent}; test it before you \
+                     switch to the new cluster",
                 device,
                 agent,
                 node
@@ -133,10 +134,10 @@ pub(super) fn edits(
         let question = match last_dropped {
             Some(entry) => question_about(plugin_name(entry)),
             None if devices.is_empty() => {
-                sentence!("How is a failed node powered off? Heartbeat failed over without fencing.")
+                sentence!("How should the new cluster power off a failed node? Heartbeat failed over without fencing.")
             }
             None => sentence!(
-                "How is a failed node powered off? ha.cf has no device for {nodes}.",
+                "How should the new cluster power off a failed node? ha.cf has no fence device for {nodes}.",
                 nodes = short(&unfenced.join(", "))
             ),
         };
@@ -217,7 +218,10 @@ fn translate<'n>(
 
 fn question_about(plugin: &str) -> Sentence {
     if WITHOUT_PROOF.contains(&plugin) {
-        return sentence!("How is a failed node powered off? {plugin} cannot prove that a node is off.", plugin);
+        return sentence!(
+            "How should the new cluster power off a failed node? {plugin} cannot prove that a node is off.",
+            plugin
+        );
     }
     match PLUGINS.iter().find(|known| known.name == plugin) {
         Some(known) => {

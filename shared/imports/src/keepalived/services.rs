@@ -127,8 +127,8 @@ fn report(name: &str, peers: &Peers<'_>, has_targets: bool, ledger: &mut Ledger)
             Difference::Details => ledger.changed(
                 group.items[0],
                 sentence!(
-                    "the timing, weights and prefix lengths configured on {home} are used, and every check \
-                         runs on every node",
+                    "the import uses the timing, weights and prefix lengths configured on {home}, and runs \
+                         every keepalived check on every node",
                     home
                 ),
             ),
@@ -145,7 +145,11 @@ fn report(name: &str, peers: &Peers<'_>, has_targets: bool, ledger: &mut Ledger)
         let has_other_interface =
             |own: &Address| first.address(own.address).is_some_and(|other| other.interface != own.interface);
         if let Some(item) = group.items.first().filter(|_| group.addresses.iter().any(has_other_interface)) {
-            ledger.changed(*item, "the nodes use different interfaces, so the routing table chooses one");
+            ledger.changed(
+                *item,
+                "the nodes use different network interfaces, so each node chooses the interface from its routing \
+                 table",
+            );
         }
         obstacle = obstacle
             .or_else(|| group.gaps.first().map(|gap| sentence!("{part} is not translated", part = ledger.text(*gap))));
@@ -163,7 +167,12 @@ fn report(name: &str, peers: &Peers<'_>, has_targets: bool, ledger: &mut Ledger)
     }
     if let Some(reason) = &obstacle {
         let text = sentence!("{name} does not start: {reason}", name, reason);
-        ledger.report.warning(place, "service-incomplete", text, "complete the service, then enable it");
+        ledger.report.warning(
+            place,
+            "service-incomplete",
+            text,
+            "add the missing parts to the service, then enable it",
+        );
     }
     obstacle.is_none()
 }

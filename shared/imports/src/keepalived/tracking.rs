@@ -181,7 +181,11 @@ fn require(tracked: TrackedCheck, timing: Timing, item: Item, group: &mut Group,
     let (outcome, reason) = match &tracked {
         TrackedCheck::Unit(unit) => (
             Outcome::Changed,
-            sentence!("the cluster runs {unit} on every node, and the service needs it", unit).into(),
+            sentence!(
+                "the cluster runs {unit} on every node, and the service can run only where that unit is running",
+                unit
+            )
+            .into(),
         ),
         TrackedCheck::Ping(_) => (
             Outcome::Changed,

@@ -238,7 +238,7 @@ fn obstacle(cib: &Cib, primitive: &Primitive) -> Option<Text> {
         _ if agent == "remote" || primitive.meta.contains_key("remote-node") => {
             "remote and guest nodes are not supported"
         }
-        _ if primitive.has_rules => "the value depends on a rule",
+        _ if primitive.has_rules => "a value that depends on a Pacemaker rule cannot be imported",
         _ if !mapping::is_instance(&primitive.id) => "the ID is missing or invalid",
         _ if primitive.parameters.values().any(|value| value == "lrm://") => {
             "a parameter is stored with cibsecret; put its value into the CIB and import again"
@@ -298,7 +298,7 @@ fn plain(primitive: &Primitive, ledger: &mut Ledger) -> Result<ResourceSpec, Tex
     let unit = |unit: &str| resource("systemd", attributes([name, ("unit", unit)]));
     let spec = match primitive.class.as_str() {
         "ocf" if agent == "controld" => {
-            ledger.changed(primitive.item, "systemd starts dlm instead of Pacemaker's agent");
+            ledger.changed(primitive.item, "dlm is now started by systemd, not by Pacemaker's resource agent");
             unit("dlm.service")
         }
         "ocf" => {
@@ -310,7 +310,8 @@ fn plain(primitive: &Primitive, ledger: &mut Ledger) -> Result<ResourceSpec, Tex
                         "this agent has not been tested with the cluster's replacements for the Pacemaker tools",
                     );
                 }
-                "pacemaker" => ledger.changed(primitive.item, "keep the package with Pacemaker's agents installed"),
+                "pacemaker" => ledger
+                    .changed(primitive.item, "do not uninstall the package that contains Pacemaker's resource agents"),
                 _ => ledger.changed(primitive.item, "check that this agent does not call the tools of Pacemaker"),
             }
             return Ok(typed(primitive).unwrap_or_else(|| generic(primitive)));
@@ -443,7 +444,7 @@ fn actions(primitive: &Primitive, is_promotable: bool, defaults: &Values, ledger
         actions.push(attributes(values));
     }
     if actions.len() == before {
-        ledger.changed(primitive.item, "Pacemaker did not monitor it; now it is checked every 10 s");
+        ledger.changed(primitive.item, "Pacemaker did not monitor this resource; the new cluster checks it every 10 s");
     }
     actions
 }

@@ -187,7 +187,7 @@ impl Cib {
                 let word = if section == "crm_config" { "property" } else { section };
                 let item = xml.item_as(pair, format!("{word} {name}={}", masking::shown(name, value)), ledger);
                 if xml.has_rule(set) {
-                    ledger.refused(item, "the value depends on a rule");
+                    ledger.refused(item, "a value that depends on a Pacemaker rule cannot be imported");
                 } else {
                     let name = current_name(name);
                     let value = value.trim().to_owned();
@@ -231,7 +231,7 @@ impl Cib {
             other => {
                 let item = xml.item(element, ledger);
                 if other == "template" {
-                    ledger.translated(item, "its values are copied to each resource that uses it");
+                    ledger.translated(item, "the values of this template are copied to each resource that uses it");
                 }
                 return;
             }

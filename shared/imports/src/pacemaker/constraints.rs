@@ -345,7 +345,8 @@ impl<'a> Reader<'a> {
             if is_reversed {
                 self.ledger.changed(
                     link.item,
-                    "the IP address now starts before the promotion, so that it stops after the demotion",
+                    "the IP address now starts before the instance is promoted, so that it stops only after \
+                         the instance is demoted",
                 );
             }
             !is_reversed
@@ -393,7 +394,9 @@ impl<'a> Reader<'a> {
                     then.ends,
                     "a constraint that orders the start of one resource and the stop of another is not supported",
                 ),
-                _ => self.ledger.changed(item, "no effect; this preference has no equivalent"),
+                _ => self
+                    .ledger
+                    .changed(item, "ignored, because the new cluster has no equivalent for this optional constraint"),
             }
         }
     }

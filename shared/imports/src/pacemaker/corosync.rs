@@ -146,7 +146,11 @@ fn node_edit(setting: &Setting, key: &str, node: &NodeName, keeps_ids: bool, led
         "ring0_addr" if !node.as_str().eq_ignore_ascii_case(value) => {
             ledger.changed(
                 item,
-                sentence!("the first link uses the name {node}; check that it resolves to this address", node),
+                sentence!(
+                    "the first cluster link uses the node name {node} instead of this address; check that the \
+                     name resolves to this address",
+                    node
+                ),
             );
             return None;
         }

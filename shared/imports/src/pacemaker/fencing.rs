@@ -190,7 +190,7 @@ fn device<'c>(cib: &Cib, primitive: &'c Primitive, sbd_disks: Option<String>) ->
     let plug_name = Some(value("pcmk_host_argument")).filter(|name| !name.is_empty()).unwrap_or("plug");
     let plugs = by_node(cib, value("pcmk_host_map"));
     if primitive.has_rules {
-        return Err("the value depends on a rule".into());
+        return Err("a value that depends on a Pacemaker rule cannot be imported".into());
     } else if arguments.values().any(|value| value == "lrm://") {
         return Err("a parameter is stored with cibsecret; put its value into the CIB and import again".into());
     } else if !arguments.keys().all(|name| is_xml_name(name) && !matches!(name.as_str(), "name" | "agent")) {
@@ -213,7 +213,7 @@ fn device<'c>(cib: &Cib, primitive: &'c Primitive, sbd_disks: Option<String>) ->
         };
     }
     if listed.is_empty() {
-        return Err("the CIB does not say which node it fences; set pcmk_host_list and import again".into());
+        return Err("the CIB does not say which node this device fences; set pcmk_host_list and import again".into());
     }
     let has_plug = !is_fixed && plug_name != "none" && agent != "fence_kdump";
     let actions = [value("pcmk_reboot_action"), value("action"), cib.property("fencing-action")];
@@ -238,7 +238,8 @@ fn report_device(cib: &Cib, device: &Device<'_>, names: &[NodeName], ledger: &mu
     let name = &primitive.id;
     let nodes = short(&nodes.join(", "));
     let text = sentence!(
-        "fence device {device} with {agent} for {node}; test it before the switch",
+        "imported as the fence device {device} for {node}, with the agent {agent}; test it before you switch \
+             to the new cluster",
         device = name,
         agent,
         node = nodes
@@ -259,7 +260,12 @@ fn report_device(cib: &Cib, device: &Device<'_>, names: &[NodeName], ledger: &mu
     if has_password && ledger.report.mistakes.iter().all(|mistake| mistake.rule != "passwords") {
         let text = "the passwords of fence devices are in cluster.conf";
         let place = ledger.place(item);
-        ledger.report.note(place, "passwords", text, "once the cluster runs, move them with ccs --movesecrets");
+        ledger.report.note(
+            place,
+            "passwords",
+            text,
+            "once the cluster is running, move the passwords out of cluster.conf with ccs --movesecrets",
+        );
     }
 }
 
@@ -323,7 +329,7 @@ fn levels(
         };
         let ids: Vec<&str> = xml.text(level, "devices").split(',').map(str::trim).collect();
         if ids.iter().all(is_watchdog) {
-            ledger.changed(item, "the watchdog is the last method of each node");
+            ledger.changed(item, "the watchdog is always the last fence method that is tried for a node");
             continue;
         }
         for node in nodes {

@@ -150,7 +150,8 @@ fn read(files: &PacemakerFiles, ledger: &mut Ledger) -> Option<(Xml, Cib, Corosy
 /// The new name of each node.
 fn node_names(cib: &Cib, renamed: &BTreeMap<String, String>, ledger: &mut Ledger) -> Vec<NodeName> {
     for old in renamed.keys().filter(|old| cib.node(old).is_none()) {
-        let text = sentence!("{name} cannot be renamed: the files have no such node", name = short(old));
+        let text =
+            sentence!("{name} cannot be renamed: the imported files contain no node with that name", name = short(old));
         ledger.report.error(File::Cib.whole(), "node-unknown", text, "correct the old name");
     }
     let name = |node: &Node| NodeName::from(renamed.get(&node.name.to_lowercase()).unwrap_or(&node.name).as_str());

@@ -80,7 +80,7 @@ pub(super) fn of_units(
             Effect::Connectivity { attributes, .. } => match targets_of(connectivity, attributes) {
                 Some(targets) => placement.add_targets(cib, location, targets, ledger),
                 None => {
-                    ledger.refused(location.item, "its ping hosts are unknown");
+                    ledger.refused(location.item, "the hosts to ping for this constraint are unknown");
                     constraints.refused.push((location.item, location.unit));
                 }
             },
@@ -98,7 +98,7 @@ fn has_effect(cib: &Cib, parts: &[PrimitiveMapping], location: &Location, ledger
     let unit = &cib.units[location.unit];
     let are_all = |mapping: PrimitiveMapping| parts[unit.members.clone()].iter().all(|part| *part == mapping);
     if unit.shape == CloneKind::Bundle || are_all(PrimitiveMapping::Missing) {
-        ledger.refused(location.item, "the resource that it refers to could not be imported");
+        ledger.refused(location.item, "the resource that this constraint refers to could not be imported");
     } else if are_all(PrimitiveMapping::Elsewhere) {
         ledger.changed(location.item, "no effect; fence devices and connectivity targets are used by all nodes");
     } else if location.role == Role::Unpromoted {
@@ -132,16 +132,21 @@ impl Placement {
         self.conditions.push((condition.clone(), score));
         let condition = condition.text();
         match score {
-            None => ledger.translated(location.item, sentence!("the service requires {condition}", condition)),
-            Some(_) => {
-                ledger.changed(location.item, sentence!("the service prefers {condition} when it starts", condition))
-            }
+            None => ledger.translated(
+                location.item,
+                sentence!("the service runs only on nodes that meet the condition {condition}", condition),
+            ),
+            Some(_) => ledger.changed(
+                location.item,
+                sentence!("when the service starts, it prefers nodes that meet the condition {condition}", condition),
+            ),
         }
     }
 
     fn add_targets(&mut self, cib: &Cib, location: &Location, targets: Vec<String>, ledger: &mut Ledger) {
         if cib.members(location.unit).iter().all(|member| has_copies(cib, member)) {
-            return ledger.changed(location.item, "no effect; instances also run on nodes that reach no target");
+            return ledger
+                .changed(location.item, "no effect; the instances run even on nodes that cannot reach any ping host");
         }
         self.targets.extend(targets);
         ledger.changed(
@@ -172,7 +177,11 @@ fn report_scores(cib: &Cib, location: &Location, scores: &[Option<i64>], ledger:
     if is_replicated && location.role == Role::Promoted && scores.iter().flatten().any(|score| *score < 0) {
         ledger.changed(location.item, "a node that is not allowed to run the primary does not run a replica either");
     } else if is_replicated && scores.iter().flatten().any(|score| *score > 0) {
-        ledger.changed(location.item, "part of the failover domain; the promotion score takes precedence");
+        ledger.changed(
+            location.item,
+            "imported into the failover domain, but the promotion score of the resource agent takes precedence in \
+             choosing the primary",
+        );
     } else {
         ledger.translated(location.item, "part of the failover domain");
     }

@@ -100,7 +100,10 @@ pub(super) fn node_edits(cib: &Cib, names: &[NodeName], ledger: &mut Ledger) -> 
         let names = node.attributes.keys().filter(|name| !matches!(name.as_str(), "standby" | "maintenance"));
         let names = Vec::from_iter(names.take(10).map(|name| short(name))).join(", ");
         if !names.is_empty() {
-            ledger.changed(item, sentence!("its attributes are used only for the failover domains: {names}", names));
+            ledger.changed(
+                item,
+                sentence!("these node attributes are used only to build the failover domains: {names}", names),
+            );
         }
         let capacity = capacity(cib, std::iter::once(&node.capacity));
         if !capacity.is_empty() {
@@ -151,7 +154,9 @@ fn outcome(Property { section, name, value, .. }: &Property) -> (Outcome, &'stat
             "fencing-watchdog-timeout" if matches!(value.as_str(), "0" | "0s") => SAME,
             "fencing-watchdog-timeout" => (Outcome::Changed, "rgmanager feeds the watchdog; disable sbd"),
             "no-quorum-policy" if value != "stop" => (Outcome::Changed, "a node without quorum stops its services"),
-            "maintenance-mode" if is_on == Some(true) => (Outcome::Changed, "the cluster manages all services"),
+            "maintenance-mode" if is_on == Some(true) => {
+                (Outcome::Changed, "maintenance mode is not imported; the new cluster manages all services")
+            }
             "startup-fencing" if is_on == Some(false) => {
                 (Outcome::Changed, "nodes that are missing at startup are fenced")
             }
@@ -166,8 +171,8 @@ fn outcome(Property { section, name, value, .. }: &Property) -> (Outcome, &'stat
             "enable-acl" | "shutdown-lock" if is_on == Some(false) => SAME,
             "priority-fencing-delay" => (
                 Outcome::Changed,
-                "if the cluster splits into equal halves, the half with fewer services waits before it fences the \
-                 other",
+                "if the cluster splits into equal halves, the half that runs fewer services delays its \
+                     fencing, so that the other half survives",
             ),
             "node-health-strategy" if value == "none" => SAME,
             _ if INTERNALS.contains(&name) => (Outcome::Changed, "no effect; it tunes the daemons of Pacemaker"),

@@ -79,7 +79,8 @@ pub(super) fn of(cib: &Cib, primitives: &[&Primitive], ledger: &mut Ledger) -> R
         if own != (strictest, limit) {
             ledger.changed(
                 primitive.item,
-                "this resource now uses the strictest recovery policy of all resources in its service",
+                "a service has only one recovery policy, so this resource now uses the strictest policy among \
+                     the resources of its service",
             );
         }
     }

@@ -16,7 +16,7 @@ use crate::report::Outcome;
 /// Stays within the nesting limit of cluster.conf.
 const CHAIN_MAX: usize = 50;
 
-const NO_PREFERENCE: &str = "no effect; this preference has no equivalent";
+const NO_PREFERENCE: &str = "ignored, because the new cluster has no equivalent for this optional constraint";
 const CIRCLE: &str = "the order constraints form a loop";
 
 /// What must start before each primitive or service.
@@ -97,7 +97,8 @@ pub(super) fn relate(cib: &Cib, parts: &[PrimitiveMapping], links: &[Link], plan
     for link in links.iter().filter(|link| relations.becomes_symmetrical(link)) {
         ledger.changed(
             link.item,
-            "this constraint now also sets the stop order, because another order constraint of the service does so",
+            "this constraint now applies to stopping as well as starting, because another order constraint of \
+                 the same service applies to both",
         );
     }
     for draft in &mut relations.plan.drafts {
@@ -191,7 +192,12 @@ impl Relations<'_> {
                 let base = &self.plan.drafts[other].name;
                 Ok((
                     Outcome::Translated,
-                    sentence!("{name} leaves a node only after {base} has started there", name, base).into(),
+                    sentence!(
+                        "when {base} moves to the node of {name}, it starts there first, and {name} leaves afterwards",
+                        name,
+                        base
+                    )
+                    .into(),
                 ))
             }
             Bond::GivesWay { .. } => {
@@ -305,7 +311,11 @@ impl Relations<'_> {
         if orders_copies {
             return Ok((
                 Outcome::Changed,
-                sentence!("the order applies only to the promotion, not to the start: {order}", order = text).into(),
+                sentence!(
+                    "this order applies only when the resource is promoted, not when it is started: {order}",
+                    order = text
+                )
+                .into(),
             ));
         }
         Ok((Outcome::Translated, text.into()))

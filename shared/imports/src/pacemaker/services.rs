@@ -59,7 +59,12 @@ impl<'a> Builder<'a> {
             if let Some(reason) = obstacle {
                 let place = ledger.place(self.cib.primitives[draft.order[0]].item);
                 let text = sentence!("{name} does not start: {reason}", name = draft.name, reason);
-                ledger.report.warning(place, "service-incomplete", text, "complete the service, then enable it");
+                ledger.report.warning(
+                    place,
+                    "service-incomplete",
+                    text,
+                    "add the missing parts to the service, then enable it",
+                );
             }
             service.attributes.insert("autostart".to_owned(), u8::from(autostart).to_string());
             let domain = self.domain(draft, &mut domains);
@@ -258,7 +263,7 @@ impl<'a> Builder<'a> {
             ledger.changed(item, "no clone instance number is passed to the resource agent");
         }
         if draft.units.len() > 1 {
-            ledger.changed(item, "clones that depend on each other share their nodes and restart together");
+            ledger.changed(item, "clones that depend on each other now run on the same nodes and restart together");
         }
     }
 }

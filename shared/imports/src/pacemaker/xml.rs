@@ -83,7 +83,8 @@ impl Xml {
         let ids = document.descendants(configuration).into_iter().filter(is_own).filter_map(with_id).collect();
         let xml = Self { document, configuration, ids };
         if expansion::is_too_large(&xml, configuration) {
-            let hint = "shorten the templates, defaults and shared values, or use them less often";
+            let hint = "the CIB grows too large when its templates, defaults and shared values are expanded; shorten \
+                 them, or refer to them less often";
             report.error(File::Cib.whole(), "too-large", EditError::TooLarge.sentence(), hint);
             return None;
         }

@@ -59,11 +59,17 @@ fn is_settled(service: &ServiceStatus) -> bool {
 pub fn hand_back_obstacles(then: &Conf, now: &Conf, status: &ClusterStatus) -> Vec<Text> {
     let mut found = Vec::new();
     if watchdog::is_used(now) || now.rm.watchdog.is_some() {
-        found.push(sentence!("the watchdog would reset the nodes; remove it first with ccs --rmwatchdog"));
+        found.push(sentence!(
+            "the watchdog would reset the nodes when Pacemaker takes over again; remove it first with ccs \
+             --rmwatchdog"
+        ));
     }
     let nodes = |conf: &Conf| Vec::from_iter(conf.nodes.iter().map(|node| (node.id, node.name.clone())));
     if nodes(now) != nodes(then) || now.qdevice.is_some() != then.qdevice.is_some() {
-        found.push(sentence!("the nodes or the witness have changed since the take-over; undo that first"));
+        found.push(sentence!(
+            "the list of nodes or the witness has changed since the take-over from Pacemaker; undo those changes \
+             first"
+        ));
     }
     let changed = Delta::between(then, now).services;
     for name in changed.iter().filter(|it| !it.tree.start.is_empty() || !it.tree.stop.is_empty()).map(|it| &it.name) {

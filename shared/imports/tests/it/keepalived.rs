@@ -93,7 +93,7 @@ fn different_interfaces_are_reported() {
     let file =
         |interface| format!("vrrp_instance a {{\n interface {interface}\n virtual_ipaddress {{\n 192.0.2.9\n }}\n}}\n");
     let is_reported =
-        |second| format!("{:?}", import(&file("eth0"), &file(second)).report).contains("different interfaces");
+        |second| format!("{:?}", import(&file("eth0"), &file(second)).report).contains("different network interfaces");
     assert_eq!(["eth0", "ens3"].map(is_reported), [false, true]);
 }
 

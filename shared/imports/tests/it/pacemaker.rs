@@ -342,7 +342,7 @@ fn constraints_with_another_effect_are_reported_as_changed() {
     let order = |id: &str, first: &str, rest: &str| format!("<rsc_order id='{id}' first='{first}' then='c' {rest}/>");
     for (constraints, reason) in [
         (order("x", "a", "first-action='stop' then-action='stop' symmetrical='false'"), "sets the start order as well"),
-        (order("x", "a", "symmetrical='false'") + &order("y", "b", ""), "also sets the stop order"),
+        (order("x", "a", "symmetrical='false'") + &order("y", "b", ""), "applies to stopping as well as starting"),
         ("<rsc_location id='x' rsc='a' node='n1' score='-10'/>".to_owned(), "negative score is excluded"),
     ] {
         let changed = small(&constraints).report.lines_with(Changed).iter().any(|line| line.reason.contains(reason));
@@ -394,7 +394,7 @@ fn address_that_stops_after_the_demotion_contains_the_promotable_resource() {
     let orders = order("up", "promote", "start") + &order("down", "demote", "stop") + "</constraints>";
     let imported = import(&REPLICAS.replace("</constraints>", &orders));
     assert_values(&imported, &[("rm/service/ip/replicated", "name", &["pg"])]);
-    assert_line(&imported, "rsc_order up", Changed, "before the promotion");
+    assert_line(&imported, "rsc_order up", Changed, "before the instance is promoted");
     assert_eq!(not_started(&imported), ["batch", "site", "old"]);
 }
 
@@ -431,7 +431,7 @@ fn stop_after_the_start_of_an_avoided_resource_is_part_of_apart() {
     );
     assert_whole(&import);
     assert_values(&import, &[("rm/apart", "services", &["service:a, service:b"]), ("rm/apart", "always", &[""])]);
-    assert_line(&import, "rsc_order x", Translated, "b leaves a node only after a has started there");
+    assert_line(&import, "rsc_order x", Translated, "when a moves to the node of b, it starts there first");
 }
 
 #[test]

@@ -35,7 +35,7 @@ impl Page {
         let has_tls = scheme.eq_ignore_ascii_case("https");
         let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         if authority.contains('@') {
-            return Err(sentence!("a client check cannot log in; enter a page without a password"));
+            return Err(sentence!("a client check cannot log in; enter a page that does not require a password"));
         }
         let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
             Some((host, port)) => (host, Some(port.parse().ok().filter(|port| *port > 0).ok_or_else(invalid)?)),

@@ -69,7 +69,7 @@ pub fn read(text: &str, clock: Clock) -> Result<u64, Sentence> {
         TimeError::Invalid => sentence!("{text} is not a valid time; enter 2026-11-21 03:00:15+01:00, or latest", text),
         TimeError::DayOrMonth => sentence!("{text} is ambiguous; write the date as year-month-day", text),
         TimeError::Zone => {
-            sentence!("{text} is ambiguous: several zones have this name. Use an offset such as +08:00", text)
+            sentence!("{text} is ambiguous: several time zones have this name. Use an offset such as +08:00", text)
         }
         TimeError::Repeated => {
             sentence!("{text} is ambiguous: the clocks were set back. Add an offset such as +01:00", text)
@@ -226,7 +226,7 @@ mod tests {
         for (text, cause) in [
             ("2026-10-25 02:30", "ambiguous: the clocks were set back"),
             ("2026-03-29 02:30", "does not exist"),
-            ("2026-11-05 08:00 CST", "ambiguous: several zones"),
+            ("2026-11-05 08:00 CST", "ambiguous: several time zones"),
             ("04/11/2026 14:05", "ambiguous; write the date"),
             ("monday 14:05", "not a valid time"),
             ("yesterday", "not a valid time"),

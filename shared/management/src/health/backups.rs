@@ -31,7 +31,7 @@ fn unfinished_restore(service: &ServiceStatus, database: &DatabaseStatus) -> Opt
     database.copies.iter().find(|copy| copy.figures.has_unfinished_restore && database.primary.is_none())?;
     let name = service.name.bare();
     let advice = sentence!("If the restore task is no longer running, repeat the restore or start the database.")
-        .with_command(sentence!("To start it, run:"), format!("clusvcadm -e {name}"));
+        .with_command(sentence!("To start the database, run:"), format!("clusvcadm -e {name}"));
     Some(
         problem(service, "restore", sentence!("{name} is stopped for a restore that is not finished", name))
             .advice(advice)
@@ -66,11 +66,11 @@ fn archive(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> O
             .cause(&failure.why)
             .since(failure.at)
             .next(match backup.room_minutes.map(state_text::minutes) {
-                Some(time) => sentence!("At this rate, the disk of {node} is full in about {time}.", node, time),
-                None => sentence!("The WAL fills the disk of the primary."),
+                Some(time) => sentence!("At this rate, the disk of {node} will be full in about {time}.", node, time),
+                None => sentence!("WAL files that are not archived will eventually fill the primary's disk."),
             })
             .advice(
-                sentence!("Repair the repository, or choose another one.")
+                sentence!("Repair the backup repository, or choose another one.")
                     .with_command(sentence!("Run:"), format!("ccs -h {node} --setbackup {name} repository=…")),
             )
             .remedies([Remedy::EditBackups { service: service.name.clone() }]),
@@ -110,11 +110,16 @@ fn retry_advice(name: &str, node: &NodeName) -> Sentence {
 fn damaged_pages(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Option<Problem> {
     let name = service.name.bare();
     let last = backup.last.as_ref().filter(|last| last.has_page_errors)?;
-    let advice = sentence!("Check the disk of the primary. Switch to a replica, and rebuild the former primary.")
-        .with_command(sentence!("Then run:"), format!("ccs -h {node} --runbackup {name}"));
-    let problem = problem(service, "pages", sentence!("The last backup of {name} has found damaged pages", name))
-        .since(last.finished)
-        .next(sentence!("The last undamaged backup and all later ones are kept, so the repository grows."));
+    let advice = sentence!(
+        "Check the primary's disk for errors. Then make a replica the new primary, and rebuild the former primary."
+    )
+    .with_command(sentence!("Then run:"), format!("ccs -h {node} --runbackup {name}"));
+    let problem =
+        problem(service, "pages", sentence!("The last backup of {name} found damaged pages in the database", name))
+            .since(last.finished)
+            .next(sentence!(
+                "The last undamaged backup and all later ones are kept, so the backup repository keeps growing."
+            ));
     Some(problem.advice(advice))
 }
 
@@ -126,7 +131,7 @@ fn expiry(service: &ServiceStatus, backup: &BackupStatus, node: &NodeName) -> Op
     let problem = Problem::new(ProblemKind::Upkeep, &format!("{}/expiry", service.name), summary)
         .cause(&failure.why)
         .since(failure.at)
-        .next(sentence!("Backups continue until the repository is full."))
+        .next(sentence!("New backups are still made, but will eventually fill the backup repository."))
         .advice(retry_advice(name, node))
         .remedies([Remedy::BackUp { service: service.name.clone() }]);
     Some(Problem { services: vec![service.name.clone()], ..problem })

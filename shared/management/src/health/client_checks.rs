@@ -14,7 +14,7 @@ pub(super) fn problems(status: &ClusterStatus) -> impl Iterator<Item = Problem> 
 fn unsent(service: &ServiceStatus) -> Option<Problem> {
     let cause = service.checks.iter().find_map(|check| check.unsent.clone())?;
     let summary = sentence!("A node cannot run a client check of {name}", name = service.name.bare());
-    let advice = sentence!("Install the program that the client check runs on every node.").with_command(
+    let advice = sentence!("On every node, install the program that the client check needs.").with_command(
         sentence!("To copy the password of the client check from a node that has it, run:"),
         "ccs -h NODE --sync",
     );
@@ -54,7 +54,7 @@ pub(crate) fn advice(service: &ServiceName, node: &NodeName, check: &ClientCheck
     let target = &check.target;
     match check.state {
         ClientCheckState::OwnerOnly => (
-            sentence!("{name} answers only on {node}, not to other nodes", name, node),
+            sentence!("{name} answers requests from {node} itself, but not from other nodes", name, node),
             sentence!("Check that the firewall of {node} and the network allow connections to {target}.", node, target),
         ),
         ClientCheckState::LoopbackOnly => (

@@ -21,15 +21,17 @@ pub(super) fn of_alarm(node: &NodeName, alarm: &Alarm) -> Option<Sentence> {
         AlarmKind::DuplicateUnit | AlarmKind::DuplicateContainer => {
             sentence!("{name} can run on two nodes at once", name = service?)
         }
-        AlarmKind::Folder => sentence!("Writes of {name} can fail or get lost", name = service?),
+        AlarmKind::Folder => sentence!("Disk writes by {name} can fail or be lost", name = service?),
         AlarmKind::CorosyncStateUnwritable => sentence!("{node} can drop out of the cluster", node),
-        AlarmKind::FilesUnwritable => sentence!("{node} loses changes when it restarts", node),
+        AlarmKind::FilesUnwritable => sentence!("{node} will lose unsaved cluster changes when it restarts", node),
         AlarmKind::ReleaseTooOld => sentence!("{node} cannot apply the cluster configuration", node),
         AlarmKind::LinkDown => sentence!("Another network failure can cut off {node}", node),
         AlarmKind::ChangeWaits => sentence!("A configuration change is not active yet"),
         AlarmKind::ConfConflict => sentence!("The configuration changes made on {node} are not in use", node),
         AlarmKind::MembershipStuck | AlarmKind::Withdrawn => sentence!("{node} cannot start services", node),
-        AlarmKind::Files => sentence!("{name} may run with the wrong files after a failover", name = service?),
+        AlarmKind::Files => {
+            sentence!("{name} may run with the wrong configuration or program files after a failover", name = service?)
+        }
         AlarmKind::Certificate => sentence!("Clients will reject the certificate of {name}", name = service?),
         _ => return None,
     })
@@ -60,7 +62,9 @@ impl Finding {
             Check::Fencing => fencing_may_fail(node.filter(|_| self.is_of_device())?),
             Check::Secrets => sentence!("Agents that need a password fail on {node}", node = node?),
             Check::Versions => sentence!("The nodes may behave differently after a failover"),
-            Check::Clock => sentence!("The events and logs of {node} are out of order", node = node?),
+            Check::Clock => {
+                sentence!("The events and logs of {node} have wrong times, so they appear out of order", node = node?)
+            }
             Check::Disk => sentence!("{node} may be unable to save its state and logs", node = node?),
             Check::Certificate if node.is_none() => sentence!("Browsers will reject the certificate of luci"),
             Check::Certificate => sentence!("Monitoring systems may reject the certificate of {node}", node = node?),

@@ -48,23 +48,24 @@ impl CopyContext<'_> {
         let problem = self.problem("stray", summary);
         if figures.is_stray {
             let next = sentence!(
-                "The cluster will not promote this replica. It copies the data from the primary again, and \
-                     keeps the old data folder."
+                "The cluster will not promote this replica. The replica gets a new copy of the primary's \
+                     data, and its old data folder is kept."
             );
             return Some(
                 problem.next(next).advice(
-                    sentence!("To change which node is the primary, always move the service.")
-                        .with_command(sentence!("Run:"), format!("clusvcadm -r {name} -m NODE")),
+                    sentence!(
+                        "To make another node the primary, always move the cluster service instead of promoting a \
+                         replica manually."
+                    )
+                    .with_command(sentence!("Run:"), format!("clusvcadm -r {name} -m NODE")),
                 ),
             );
         }
         let folder = figures.stray_folder.as_ref()?;
-        Some(
-            problem.advice(sentence!(
-                "Its data is kept in {folder}. Save what you need, then delete that folder.",
-                folder
-            )),
-        )
+        Some(problem.advice(sentence!(
+            "The old data of this instance is kept in {folder}. Save what you need, then delete that folder.",
+            folder
+        )))
     }
 
     fn disk(self) -> Option<Problem> {
@@ -75,8 +76,8 @@ impl CopyContext<'_> {
             Some(why) if self.database.primary.as_ref() == Some(node) => {
                 self.problem("disk", sentence!("{name} cannot write on {node}", name, node)).error().cause(why).next(
                     sentence!(
-                        "The cluster switches the primary to a replica as soon as one has enough disk space and all \
-                     committed transactions."
+                        "The cluster makes a replica the new primary as soon as one has enough disk space and \
+                             has received all committed transactions."
                     ),
                 )
             }
@@ -88,7 +89,8 @@ impl CopyContext<'_> {
                 .cause(sentence!("{size} free", size = bytes_text(figures.low_space_bytes?))),
         };
         Some(problem.advice(sentence!(
-            "Free or add space on {node}, or repair its disk. Do not delete files of the server.",
+            "Free or add disk space on {node}, or repair its disk. Do not delete any files of the database \
+                 server.",
             node
         )))
     }
@@ -98,7 +100,9 @@ impl CopyContext<'_> {
         let node = self.database.primary.as_ref().filter(|primary| **primary == self.copy.node)?;
         let why = self.copy.figures.write_refusal.as_ref()?;
         let problem = self.problem("writes", sentence!("{name} refuses writes on {node}", name, node));
-        let problem = problem.cause(why).advice(sentence!("Change this setting of the server on {node}.", node));
+        let problem = problem
+            .cause(why)
+            .advice(sentence!("On {node}, change the database server setting that blocks writes.", node));
         // An administrator who has frozen a service may have stopped its writes on purpose.
         Some(if self.service.frozen { problem } else { problem.error() })
     }
@@ -116,9 +120,9 @@ impl CopyContext<'_> {
                 sentence!("Then rebuild the indexes on the node of the primary:"),
                 format!("ricci reindex {name}"),
             ),
-            false => sentence!("Install and configure the server in the same way on all nodes."),
+            false => sentence!("Install and configure the database server in the same way on all nodes."),
         };
-        let summary = sentence!("{node} is missing something that {name} needs as the primary", node, name);
+        let summary = sentence!("{node} is missing something that it needs to run the primary of {name}", node, name);
         let mut problem = self.problem("needs", summary).cause(missing.join("; ")).advice(advice);
         if figures.has_other_collation && self.database.primary.as_ref() == Some(node) {
             problem = problem
@@ -140,12 +144,12 @@ impl CopyContext<'_> {
         };
         let values = shown.into_iter().map(word).collect::<Vec<_>>().join(" ");
         let advice = match is_unsafe {
-            true => sentence!("With this value, committed transactions can be lost.")
-                .with_command(sentence!("Undo it on {node}:", node), undo),
-            false => sentence!("Undo each change, or use these values on all instances.")
-                .with_command(sentence!("Undo it on {node}:", node), undo)
+            true => sentence!("With the changed database setting, committed transactions can be lost.")
+                .with_command(sentence!("Undo the change on {node}:", node), undo),
+            false => sentence!("Undo each changed setting, or apply the new values to all database instances.")
+                .with_command(sentence!("Undo the change on {node}:", node), undo)
                 .with_command(
-                    sentence!("To use them on all instances, run:"),
+                    sentence!("To apply the new values to all instances, run:"),
                     format!("ccs --setparameter {name} {values}"),
                 ),
         };

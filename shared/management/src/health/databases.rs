@@ -65,8 +65,8 @@ fn advise_on_source(
     }
     if let Some(problem) = problems.iter_mut().find(|problem| is_outage(service, problem)) {
         let advice = sentence!(
-            "Check that {node} is in the failover domain of {name}, and that source in cluster.conf is set to the \
-                node with the data.",
+            "Check that {node} is in the failover domain of {name}, and that the source attribute of the \
+                 database in cluster.conf is set to the node that has the data.",
             node,
             name = service.name.bare()
         );
@@ -104,8 +104,8 @@ fn advice_without_data(name: &str, database: &DatabaseStatus) -> Sentence {
     let other = nodes_with_other_data(database);
     let search = if !other.is_empty() {
         sentence!(
-            "Different data was found on {nodes}. To use that data, set the source attribute in cluster.conf \
-                 to the node that has it.",
+            "The data on {nodes} is not the data that the cluster expects for this database. To use it \
+                 anyway, set the source attribute in cluster.conf to the node that has it.",
             nodes = super::problem::list(&other)
         )
         .with_command(sentence!("Then run:"), format!("clusvcadm --accept-loss {name}"))
@@ -146,12 +146,12 @@ pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database:
     if database.has_no_data() {
         return advice_without_data(name, database);
     }
-    let lose_commits = sentence!("To continue now and possibly lose commits:");
+    let lose_commits = sentence!("To start the database now, at the risk of losing committed transactions:");
     let (advice, purpose) = if database.has_lost_roles() {
         (
             sentence!(
-                "The record of which instance was the primary is lost. Set the source attribute in cluster.conf \
-                 to the node that was last the primary."
+                "The cluster no longer has a record of which database instance was the primary. In \
+                     cluster.conf, set the database's source attribute to the node that last ran the primary."
             ),
             sentence!("Then continue with the data of that node:"),
         )
@@ -174,7 +174,7 @@ pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database:
             sentence!("Otherwise continue with the data that is left, if any:"),
         )
     } else {
-        (sentence!("The database waits for your decision."), lose_commits)
+        (sentence!("The database stays down until you decide whether to accept possible data loss."), lose_commits)
     };
     advice.with_command(purpose, format!("clusvcadm --accept-loss {name}"))
 }
@@ -228,7 +228,11 @@ fn refused_rules(service: &ServiceStatus, database: &DatabaseStatus) -> Option<P
     let copy = database.copies.iter().find(|copy| !copy.figures.refused_rules.is_empty())?;
     let name = service.name.bare();
     let node = &copy.node;
-    let summary = sentence!("An access rule of {name} is ignored, because the server on {node} refuses it", name, node);
+    let summary = sentence!(
+        "An access rule of {name} is ignored, because the database server on {node} rejects the rule",
+        name,
+        node
+    );
     let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{}/access", service.name), summary)
         .cause(copy.figures.refused_rules.join("; "))
         .advice(
@@ -273,17 +277,21 @@ fn unusable(service: &ServiceStatus, database: &DatabaseStatus, copy: &CopyStatu
             name,
             node
         ))
-        .advice(sentence!("Its data is kept. Put {node} in standby, and upgrade it.", node)),
+        .advice(sentence!(
+            "The replica's data is kept. Put {node} in standby, and upgrade the database server on it.",
+            node
+        )),
         CopyRole::Failed => problem(sentence!("The instance of {name} on {node} has failed", name, node))
             .advice(rebuild)
             .remedies([Remedy::RebuildCopy { service: full_name, node: node.clone() }]),
         CopyRole::NeedsDiscard => problem(sentence!(
-            "The instance on {node} contains data that is not in the current database {name}",
+            "The database instance on {node} contains data that the rest of the replicated database {name} \
+                 does not have",
             node,
             name
         ))
         .advice(
-            sentence!("Save any of this data that you need, then discard it.")
+            sentence!("Save any data that you need from this instance, then discard its data.")
                 .with_command(sentence!("Run:"), format!("clusvcadm --discard {name} -m {node}")),
         )
         .remedies([Remedy::DiscardData { service: full_name, node: node.clone() }]),

@@ -25,7 +25,8 @@ pub(super) fn explain(run: &FenceDeviceRun, address: Option<&String>) -> AgentFa
         sentence!("{device} does not answer, or rejects the login.", device)
     } else if run.left_guest_on() {
         sentence!(
-            "{device} did not stop the guest. It may be locked, or the user may lack the right to stop it.",
+            "{device} did not stop the virtual machine. The machine may be locked, or the account that the \
+                 fence device uses may not have permission to stop it.",
             device
         )
     } else if has(&["waiting to power"]) {
@@ -47,5 +48,12 @@ pub fn with_login_advice(text: Text) -> Text {
     if !text.contains("correct plug status") {
         return text;
     }
-    Text::clauses([text, sentence!("check the user name and the password first, then the address and the plug").into()])
+    Text::clauses([
+        text,
+        sentence!(
+            "check the user name and the password first, then the address and the plug (outlet) number of the fence \
+         device"
+        )
+        .into(),
+    ])
 }

@@ -53,7 +53,7 @@ fn unprotected(service: &ServiceStatus, folder: &FolderStatus) -> Option<Problem
         true => sentence!("Keep {node} running until a replica has caught up.", node),
         false => sentence!("Bring the node with the other replica back online. It catches up by itself."),
     };
-    let summary = sentence!("New writes to the folder {name} are only on {node}", name, node);
+    let summary = sentence!("New data in the replicated folder {name} is stored only on {node}", name, node);
     let problem = Problem::new(ProblemKind::Replication, &format!("{}/{name}", service.name), summary)
         .cause(Text::clauses(states.map(Text::from)))
         .next(sentence!(

@@ -166,7 +166,10 @@ fn untested_methods(status: Option<&ClusterStatus>, untested: Vec<NodeName>, ope
     });
     let problem = Problem::new(ProblemKind::FencingUntested, &nodes, summary)
         .cause(Text::sentences(unused.chain(recovered)))
-        .advice(sentence!("Test fencing with a power cycle. Services move to other nodes first."))
+        .advice(sentence!(
+            "Test fencing by letting the cluster power-cycle the node. The node's services are moved to other \
+             nodes before the test."
+        ))
         .remedies([Remedy::TestFencing { node: untested[0].clone() }]);
     Problem { nodes: untested, ..problem }
 }
@@ -236,8 +239,10 @@ fn unpaired(all: &[NodeName]) -> Option<Problem> {
     let first = all.first()?;
     let nodes = list(all);
     let problem = Problem::new(ProblemKind::Ricci, "unpaired", sentence!("luci is not paired with {nodes}", nodes))
-        .next(sentence!("If the paired nodes fail, luci cannot reach the cluster until one of them is back."))
-        .advice(sentence!("Pair each node on its page."))
+        .next(sentence!(
+            "If all nodes that are paired with luci fail, luci cannot reach the cluster until one of them is back."
+        ))
+        .advice(sentence!("Pair each of these nodes with luci on the node's page."))
         .remedies([Remedy::Pair { node: first.clone() }]);
     Some(Problem { nodes: all.to_vec(), ..problem })
 }
@@ -256,6 +261,6 @@ fn channel(FailingChannel { name, error, since }: &FailingChannel) -> Problem {
     Problem::new(ProblemKind::Channel, name, sentence!("Notifications do not reach {name}", name))
         .cause(error.as_str())
         .since(*since)
-        .advice(sentence!("Correct the channel, then send a test message."))
+        .advice(sentence!("Correct the settings of the notification channel, then send a test message."))
         .remedies([Remedy::ShowNotifications])
 }

@@ -31,8 +31,8 @@ pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &R
     if status.locked {
         let locked =
             Problem::new(ProblemKind::Locked, "", sentence!("Services are locked: none of them starts or moves"));
-        let advice =
-            sentence!("When the maintenance is over, unlock them.").with_command(sentence!("Run:"), "clusvcadm -u");
+        let advice = sentence!("When the maintenance is over, unlock the services.")
+            .with_command(sentence!("Run:"), "clusvcadm -u");
         problems.push(locked.advice(advice).remedies([Remedy::Unlock]));
     }
     problems
@@ -202,13 +202,20 @@ fn quorum_device(status: &ClusterStatus) -> Option<Problem> {
     let expected = status.quorum.votes_expected?;
     let all_online = status.nodes.iter().all(|node| node.online || !node.configured);
     (all_online && votes < expected).then(|| {
-        let summary = sentence!("Only {votes} of {expected} votes although all nodes are online", votes, expected);
+        let summary = sentence!(
+            "The cluster has only {votes} of {expected} votes, although all nodes are online",
+            votes,
+            expected
+        );
         let mut own = status.nodes.iter().filter(|node| node.local).flat_map(|node| &node.alarms);
         let advice = match own.any(|alarm| alarm.kind == AlarmKind::LinkDown) {
             true => sentence!(
                 "First repair the cluster link that is down. The witness may be reachable only over that link."
             ),
-            false => sentence!("Check the quorum device: corosync-qdevice on the nodes, and the host of qnetd."),
+            false => sentence!(
+                "Check the quorum device: corosync-qdevice must be running on the nodes, and corosync-qnetd on \
+                 the witness host."
+            ),
         };
         Problem::new(ProblemKind::QuorumDevice, "", summary)
             .consequence(sentence!("The cluster may lose quorum if a node fails"))
@@ -221,8 +228,11 @@ fn connectivity(node: &NodeStatus) -> Option<Problem> {
     let since = lost().map(|target| target.since).min()?;
     let target = lost().map(|target| target.name.as_str()).collect::<Vec<_>>().join(", ");
     let node = &node.name;
-    let problem =
-        Problem::of_node(ProblemKind::Connectivity, node, sentence!("{node} does not reach {target}", node, target));
+    let problem = Problem::of_node(
+        ProblemKind::Connectivity,
+        node,
+        sentence!("{node} cannot reach the connectivity target {target}", node, target),
+    );
     let problem = problem.consequence(sentence!("Clients may not reach services on {node}", node));
     Some(problem.since(since).advice(sentence!("Check the network of {node}.", node)))
 }
@@ -285,7 +295,8 @@ fn ricci(node: &NodeName, riccis: &[Ricci<'_>]) -> Option<Problem> {
         ),
         UnreachableCause::Unreachable => {
             problem(sentence!("luci cannot reach {node}", node)).next(next).advice(sentence!(
-                "If {node} remains a cluster member, check the network between luci and ricci on that node.",
+                "If the other nodes still list {node} as a cluster member, check the network between luci and \
+                     ricci on that node.",
                 node
             ))
         }

@@ -171,11 +171,11 @@ pub(super) fn abandoned(status: &ClusterStatus) -> impl Iterator<Item = Problem>
     tasks.filter(|task| !task.is_running).filter_map(|task| {
         let host = &status.nodes.iter().find(|node| node.local)?.name;
         let id = shell_word(&task.id);
-        let undo = sentence!("To undo it, run on any node:");
+        let undo = sentence!("To undo the task, run on any node:");
         let problem = if let Some(node) = task.left_in_standby(status) {
             Problem::of_node(ProblemKind::Task, node, sentence!("An interrupted task has left {node} in standby", node))
                 .advice(
-                    sentence!("End the standby mode, or continue the task.")
+                    sentence!("Take the node out of standby, or continue the interrupted task.")
                         .with_command(undo, format!("clusvcadm --unstandby {node}")),
                 )
                 .remedies([Remedy::EndStandby { node: node.clone() }])
@@ -185,8 +185,10 @@ pub(super) fn abandoned(status: &ClusterStatus) -> impl Iterator<Item = Problem>
             let advice = match task.is_of_ccs() {
                 true => sentence!("Undo the task, or continue it.")
                     .with_command(undo, format!("ccs -h {host} --canceltask {id}")),
-                false => sentence!("Start luci, or enable the service.")
-                    .with_command(sentence!("Run on any node:"), format!("clusvcadm -e {}", shell_word(service))),
+                false => {
+                    sentence!("Start luci so that the interrupted task continues, or enable the service yourself.")
+                        .with_command(sentence!("Run on any node:"), format!("clusvcadm -e {}", shell_word(service)))
+                }
             };
             let problem = Problem::new(ProblemKind::Task, service.as_str(), summary).error().advice(advice);
             Problem { services: vec![service.clone()], ..problem }

@@ -54,7 +54,8 @@ fn warning(&(node, report): &ReportedNode<'_>) -> Option<Sentence> {
     match report {
         None => Some(sentence!("{node} does not respond. If it is still on, shut it down manually.", node)),
         Some(report) if !report.rgmanager.enabled_at_boot => Some(sentence!(
-            "{node} does not start the cluster at boot. When it is back, run: ccs -h {node} --start",
+            "{node} does not start the cluster software at boot. After you power it on again, run: ccs -h \
+                 {node} --start",
             node
         )),
         Some(_) => None,

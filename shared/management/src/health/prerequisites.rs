@@ -44,7 +44,7 @@ fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Prerequ
     let (code, summary, advice, command) = match (copy.report.state, folder.protection()) {
         (FolderState::DiskFailed, _) => (
             "folder-disk-failed",
-            sentence!("The disk of the folder {name} has failed on {node}", name, node),
+            sentence!("The disk of the replicated folder {name} has failed on {node}", name, node),
             sentence!("Repair or replace the disk, then run on {node}:", node),
             Some(format!("drbdadm attach {word}")),
         ),
@@ -56,8 +56,12 @@ fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Prerequ
         ),
         (FolderState::Disconnected, _) => (
             "folder-disconnected",
-            sentence!("The folder {name} is disconnected on {node}", name, node),
-            sentence!("After a split brain, choose a replica on the Storage page. Otherwise run on {node}:", node),
+            sentence!("The replicated folder {name} on {node} is disconnected from its other replica", name, node),
+            sentence!(
+                "If both replicas have changed (split brain), choose the one to keep on the Storage page. \
+                 Otherwise reconnect them by running on {node}:",
+                node
+            ),
             Some(format!("drbdadm connect {word}")),
         ),
         (FolderState::Outdated, FolderProtection::Alone(other)) => {
@@ -73,7 +77,10 @@ fn of_copy<'a>(folder: &'a FolderStatus, copy: &'a FolderCopy) -> Option<Prerequ
             "folder-outdated",
             outdated(),
             sentence!("Bring the other node back.").with_command(
-                sentence!("If its replica is lost for good, accept the data loss on {node}:", node),
+                sentence!(
+                    "If the replica on the other node is permanently lost, accept the data loss by running on {node}:",
+                    node
+                ),
                 format!("drbdadm primary --force {name}"),
             ),
             None,
@@ -116,12 +123,18 @@ fn of_fault<'a>(
             run,
             Some("systemctl restart docker".to_owned()),
         ),
-        ApplicationFault::NoImage => {
-            ("image-missing", sentence!("{node} is missing an image of {name}", node, name), run, update("same"))
-        }
-        ApplicationFault::OtherImages => {
-            ("images-differ", sentence!("{name} runs images that only {node} has", name, node), run, update("local"))
-        }
+        ApplicationFault::NoImage => (
+            "image-missing",
+            sentence!("{node} is missing a container image that {name} needs", node, name),
+            run,
+            update("same"),
+        ),
+        ApplicationFault::OtherImages => (
+            "images-differ",
+            sentence!("{name} uses container images that exist only on {node}", name, node),
+            run,
+            update("local"),
+        ),
         ApplicationFault::NotCopied | ApplicationFault::Unknown => return None,
     };
     let is_of_images = matches!(fault, ApplicationFault::NoImage | ApplicationFault::OtherImages);

@@ -121,7 +121,7 @@ impl Health {
         let untested = self.problems.iter().chain(&self.accepted).filter(|it| it.kind == ProblemKind::FencingUntested);
         let is_untested = untested.flat_map(|it| &it.nodes).any(|node| service.owner.as_ref() == Some(node));
         if is_untested && !service.skips_fencing() && answer.verdict == ReadinessStatus::Yes {
-            answer.unless.push(sentence!("the untested fencing fails").into());
+            answer.unless.push(sentence!("fencing, which has not been tested, fails").into());
         }
         answer.accepted = answer.verdict == ReadinessStatus::No && self.has_accepted(service, &answer.checks);
         answer

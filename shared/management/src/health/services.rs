@@ -194,10 +194,14 @@ fn down(service: &ServiceStatus) -> Problem {
         (ServiceState::Failed, _) => failed(service, own(sentence!("{name} has failed", name))),
         _ if service.reason.is_split_brain() => problem("split-brain", is_down)
             .cause(service.reason.sentence())
-            .next(sentence!("The services stay disabled, because both sides may have changed their data."))
+            .next(sentence!(
+                "The services stay disabled, because both sides of the split cluster may have changed the data."
+            ))
             .advice(
-                sentence!("Check the data, then start each service on the node whose data you keep.")
-                    .with_command(sentence!("Run:"), "clusvcadm -e SERVICE -m NODE"),
+                sentence!(
+                    "Compare the data on the nodes, then start each service on the node whose data you want to keep."
+                )
+                .with_command(sentence!("Run:"), "clusvcadm -e SERVICE -m NODE"),
             ),
         _ if service.keeps_failing => keeps_failing(service),
         _ if service.next_attempt.is_some() => own(is_down)
@@ -212,7 +216,7 @@ fn down(service: &ServiceStatus) -> Problem {
             .cause(waits.sentence())
             .next(sentence!("Waiting services start as soon as the cause is removed."))
             .advice(sentence!("Remove the cause.").with_command(
-                sentence!("To see why each node cannot run it, run:"),
+                sentence!("To see why each node cannot run the service, run:"),
                 format!("clustat --why {full_name}"),
             )),
         _ => own(is_down).next(sentence!("The cluster is recovering {name}.", name)),
@@ -249,7 +253,7 @@ fn keeps_failing(service: &ServiceStatus) -> Problem {
     let summary = sentence!("{name} keeps failing right after it starts", name);
     let mut problem = Problem::new(ProblemKind::ServiceDown, service.name.as_str(), summary)
         .since(service.last_transition)
-        .next(sentence!("The cluster keeps trying to start {name}, with growing pauses.", name))
+        .next(sentence!("The cluster keeps trying to start {name}, and waits longer after each attempt.", name))
         .advice(advice_after_failure(name))
         .remedies(service.next_attempt.map(|_| Remedy::Start { service: service.name.clone() }));
     if let Some(failure) = &service.failure {

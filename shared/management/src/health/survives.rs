@@ -35,7 +35,7 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Readi
         return ReadinessAnswer { checks: vec![check.clone()], ..ReadinessStatus::No.because(check.text, method.at) };
     }
     if !evidence.is_predicted {
-        return unknown(sentence!("there is no prediction yet"));
+        return unknown(sentence!("the cluster has not yet predicted what would happen after a failure"));
     }
     if let Some(point) = &evidence.weak_point {
         return ReadinessStatus::No.because(point.why(), None);

@@ -211,7 +211,14 @@ fn advice_for_a_waiting_database_fits_its_nodes() {
         ("newer-record", 0, "absent", "empty", true, "Bring node2 back."),
         ("first-start", 0, "absent", "empty", true, "Bring node2 back, and the database starts by itself."),
         ("newer-record", 0, "member", "empty", true, "If the database has run on node2,"),
-        ("newer-record", 1, "member", "waiting", true, "The database waits for your decision. To continue now"),
+        (
+            "newer-record",
+            1,
+            "member",
+            "waiting",
+            true,
+            "The database stays down until you decide whether to accept possible data loss. To start the database now",
+        ),
         ("missing-copies", 1, "member", "empty", false, "No database instance has any data"),
     ] {
         let why = json!({ "cause": cause, "nodes": ["node2"] });
@@ -264,7 +271,7 @@ fn faults_beside_running_services_are_warnings() {
     );
     let expected = [
         "web is running without some of its resources",
-        "Only 3 of 4 votes although all nodes are online",
+        "The cluster has only 3 of 4 votes, although all nodes are online",
         "disk of node2 is full",
         "ricci on node2 is not responding",
         "pdu of node1 refuses",
@@ -558,7 +565,7 @@ fn advice_for_lost_data_names_the_commands_that_fit() {
         ("postgresql", "empty", 0, "If a rebuild of the cluster has not finished, repeat `ccs --rebuildcluster`", true),
         ("redis", "empty", 0, "Check that the disks", false),
         ("postgresql", "offline", 0, "Bring node2 back.", true),
-        ("mariadb", "waiting", 0, "Different data was found on node2.", false),
+        ("mariadb", "waiting", 0, "The data on node2 is not the data that the cluster expects", false),
     ] {
         let why = json!({ "cause": "missing-copies", "nodes": ["node2"], "has_no_data": true });
         let copies = [model::status::CopyStatus {
@@ -635,7 +642,10 @@ fn with_differing_files(proposed: Option<&str>, rejecting: &[&str]) -> Health {
 fn node_that_cannot_take_over_comes_before_its_differing_files() {
     let health = with_differing_files(Some("node2"), &["node2"]);
     let titles = Vec::from_iter(health.problems.iter().map(|problem| problem.title().as_str()));
-    assert_eq!(titles, ["node2 cannot take over web", "web may run with the wrong files after a failover"]);
+    assert_eq!(
+        titles,
+        ["node2 cannot take over web", "web may run with the wrong configuration or program files after a failover"]
+    );
     assert_eq!(health.headline, titles[0]);
     assert_eq!(health.problems[1].reason(None).unwrap(), "node2 has other files");
     let command = "ccs -h node1 --syncfiles web from=node1 also='/etc/a b'";

@@ -260,7 +260,9 @@ fn of_trial(service: &ServiceStatus, trial: &NodeTrial, is_accepted: impl Fn(&st
                         commands::of_request(&Command::move_to(service.name.clone(), node.clone())),
                     )
                 }
-                (_, CheckState::Differs) => sentence!("Configure both nodes the same way, or accept this difference."),
+                (_, CheckState::Differs) => {
+                    sentence!("Configure both nodes the same way, or accept the risk of leaving them different.")
+                }
                 _ => sentence!("Remove the cause on {node}; the node retries by itself.", node),
             })
         });
@@ -322,7 +324,7 @@ fn missing(status: &ClusterStatus, service: &ServiceStatus) -> Option<Problem> {
     let summary = sentence!("It is unknown whether services would survive the loss of {node}", node);
     let advice = match service.evidence.as_ref()?.unfinished() {
         Some(CheckResult { node, .. }) => sentence!("Remove the cause on {node}; the node retries by itself.", node),
-        None => sentence!("Upgrade nodes with an older release, and test fencing.")
+        None => sentence!("Upgrade any node that runs an older release of the cluster software, and test fencing.")
             .with_command(sentence!("Then run:"), "clustat --ready --try"),
     };
     Some(

@@ -58,7 +58,8 @@ pub(super) fn lost_node(usual: Problem, node: &NodeStatus, fencing: &FencingStat
     if !answering.is_empty() {
         return problem
             .next(sentence!(
-                "The services stay on {name} for now, and move as soon as that node stops responding on the network.",
+                "The services stay on {name} for now. They move as soon as that node no longer responds on \
+                     the network.",
                 name
             ))
             .advice(sentence!("Repair the network between the nodes. If {name} hangs, power it off.", name));
@@ -156,7 +157,8 @@ pub(super) fn no_quorum(usual: Problem, status: &ClusterStatus) -> Problem {
     }
     let summary = sentence!("{name} has started alone, without {other}", name, other);
     let problem = Problem::new(ProblemKind::NoQuorum, "", summary).next(sentence!(
-        "Until {other} joins, only services that need no fencing run, and requests and changes are refused.",
+        "Until {other} joins, the cluster runs only services that need no fencing, and refuses service \
+             commands and configuration changes.",
         other
     ));
     let problem = if status.services.iter().any(|service| service.cut_off_owner().is_some()) {
@@ -166,7 +168,7 @@ pub(super) fn no_quorum(usual: Problem, status: &ClusterStatus) -> Problem {
     } else if *standby {
         problem.cause(sentence!("{^text}.", text = sentence!("{name} is in standby", name))).advice(
             sentence!("Power on {other}.", other).with_command(
-                sentence!("If it will not return, run:"),
+                sentence!("If that node will not come back, run:"),
                 format!("cman_tool expected -e 1; clusvcadm --unstandby {name}"),
             ),
         )

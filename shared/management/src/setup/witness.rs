@@ -213,7 +213,8 @@ impl WitnessVote {
             (true, false) => Ok(sentence!("{node} has the vote of the witness", node)),
             (true, true) => Ok(sentence!(
                 "{node} has the vote of the witness. Restart the cluster software on that node when \
-                     convenient; until you do, it waits for all nodes to rejoin after a loss of quorum",
+                     convenient: until then, if the node loses quorum, it regains quorum only after all nodes \
+                     have rejoined",
                 node
             )),
             (false, _) => Err(sentence!(

@@ -176,8 +176,14 @@ pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Valida
             (true, false) => tell(
                 "agent-cannot-promote",
                 Severity::Error,
-                sentence!("{agent} cannot promote {resource} of {service}", agent, resource, service),
-                sentence!("use <ocf> for this agent"),
+                sentence!(
+                    "the resource agent {agent} does not support promotion to primary, which {resource} of \
+                     {service} requires",
+                    agent,
+                    resource,
+                    service
+                ),
+                sentence!("configure this resource agent with an <ocf> element instead"),
             ),
             (false, true) if resource.as_str().starts_with("ocf:") => tell(
                 "agent-not-promoted",
@@ -231,11 +237,15 @@ pub fn findings(question: &Question, schema: Option<&AgentSchema>, word: &Valida
             let hint = match (refused, question.behind_storage) {
                 (true, true) => {
                     sentence!(
-                        "the agent may need files on the service's storage; check again on the node where it is mounted"
+                        "the resource agent may need files on the service's storage; validate the \
+                             configuration again on the node where that storage is mounted"
                     )
                 }
                 (true, false) => {
-                    sentence!("correct the parameter; if the agent is wrong, you can apply the configuration anyway")
+                    sentence!(
+                        "correct the parameter; if you are sure that its value is right, you can apply the \
+                         configuration even though the resource agent rejects it"
+                    )
                 }
                 (false, _) => sentence!("check that this node has everything the agent requires"),
             };

@@ -314,20 +314,21 @@ const SERVICE: &[Attribute] = &[
     ),
     text(
         "targets",
-        "The connectivity targets that the service's node should be able to reach (default: all targets). With \
-         none, the service never moves because a target is unreachable.",
+        "The connectivity targets (outside routers or servers) that the service's node should be able to \
+             reach; the default is all of them. Enter none if an unreachable target should never cause the \
+             service to move.",
     ),
     attribute(
         "copies",
         Values::Words(&["one", "all"]),
-        "With one, the service runs on one node at a time. With all, it runs on every node of its failover domain \
-         at once.",
+        "With \"one\", the service runs on one node at a time. With \"all\", it runs on every node of its \
+             failover domain at once.",
     )
     .default("one"),
     text(
         "needs",
-        "Databases, or services with copies=\"all\", that this service needs on its own node, separated by \
-             commas. The service runs only on nodes that have an instance of each.",
+        "The databases, or services with copies=\"all\", that must run on the same node as this service, \
+             separated by commas. This service runs only on nodes that have an instance of each.",
     ),
     text(
         "tags",
@@ -415,7 +416,8 @@ pub const OF_RESOURCES: &[Attribute] = &[
         "__independent_subtree",
         Values::Words(&["0", "1", "2", "no", "yes", "non-critical"]),
         "With 1, a failure of this resource restarts only the resource and its children, not the whole \
-             service. With 2, they are stopped instead, and the rest of the service keeps running.",
+             service. With 2, a failure stops the resource and its children, and the rest of the service keeps \
+             running.",
     )
     .default("0"),
     number(
@@ -451,8 +453,9 @@ pub const OF_RESOURCES: &[Attribute] = &[
     attribute(
         "__overlap",
         Values::Words(&["no", "move", "always"]),
-        "With move, a planned move starts the resource on the new node before it stops it on the old one. \
-             With always, the resource runs on all nodes of the failover domain, ready for a failover.",
+        "With \"move\", a planned move of the service starts this resource on the new node before stopping it \
+             on the old node. With \"always\", the resource runs on all nodes of the failover domain, ready for a \
+             failover.",
     )
     .default("no"),
     text(
@@ -668,8 +671,8 @@ pub const CLIENT_CHECK: Element = element(
         attribute(
             "on_failure",
             Values::Words(&["recover", "report"]),
-            "What happens when the check fails. With recover, the cluster recovers the service; with report, it \
-             only reports a problem.",
+            "What happens when the client check fails. With \"recover\", the cluster recovers the service; \
+                 with \"report\", it only reports a problem.",
         )
         .default("recover"),
         attribute(
@@ -692,7 +695,7 @@ pub const ELEMENTS: &[Element] = &[
             text("name", "The name of the cluster. It cannot be changed after the cluster is created.").required(),
             number("config_version", "The version number of the configuration. It must increase with every change.")
                 .required(),
-            unused("alias", Values::Text, "a cluster has only one name"),
+            unused("alias", Values::Text, "aliases are not supported; a cluster has only one name"),
         ],
     ),
     element(
@@ -948,8 +951,9 @@ pub const ELEMENTS: &[Element] = &[
             attribute(
                 "fast_detection",
                 Values::OnOff("1", "0"),
-                "Treat a node as failed without waiting for the token timeout if it stops responding and its \
-                     fence device reports that it is off, or if its corosync has crashed.",
+                "Treat a node as failed immediately, without waiting for the token timeout, in two cases: its \
+                     corosync has crashed, or it stops responding and its fence device reports that it is powered \
+                     off.",
             )
             .default("1"),
             unused("override_path", Values::Path, "fence_ack_manual no longer uses this file"),
@@ -1060,8 +1064,8 @@ pub const ELEMENTS: &[Element] = &[
             attribute(
                 "quorum_loss_reboot",
                 Values::Duration,
-                "After quorum is lost, a node reboots if its services have not stopped within this time. Default: \
-                    never.",
+                "If a node loses quorum and its services have not stopped within this time, the node reboots. \
+                     By default, it never reboots for this reason.",
             ),
             attribute(
                 "start_alone_after",
@@ -1133,8 +1137,8 @@ pub const ELEMENTS: &[Element] = &[
             attribute(
                 "action",
                 Values::Words(&["move", "watch"]),
-                "With move, services move away from a node that reaches fewer connectivity targets than \
-                     another node. With watch, the cluster only shows which targets each node reaches.",
+                "If set to move, services move away from a node that reaches fewer connectivity targets than \
+                     another node. If set to watch, the cluster only shows which targets each node reaches.",
             )
             .default("move"),
             attribute(
@@ -1152,8 +1156,9 @@ pub const ELEMENTS: &[Element] = &[
             attribute(
                 "hold",
                 Values::Duration,
-                "How long another node must reach more connectivity targets than the current node before a \
-                     service moves there. The delay keeps a brief outage from moving services.",
+                "How long the cluster waits before it moves a service to a node that reaches more \
+                     connectivity targets than the current node. The delay keeps a brief outage from moving \
+                     services.",
             )
             .default("5"),
             number(
@@ -1186,14 +1191,14 @@ pub const ELEMENTS: &[Element] = &[
             attribute(
                 "port",
                 PORT,
-                "If set, the nodes check the target by opening a TCP connection to this port. Otherwise, they \
-                 ping it.",
+                "If set, the nodes check this connectivity target by opening a TCP connection to this port. \
+                     Otherwise, they ping the target.",
             ),
             attribute(
                 "probe",
                 Values::Words(&["ping", "arp"]),
-                "How the nodes check the target. Use arp for a router on the same network that does not \
-                     answer pings.",
+                "How the nodes check that this connectivity target is reachable. Use arp for a router on the \
+                     same network that does not answer pings.",
             ),
             text(
                 "command",
@@ -1204,8 +1209,8 @@ pub const ELEMENTS: &[Element] = &[
             attribute(
                 "weight",
                 Values::Number { least: 1, most: u16::MAX as i64 },
-                "The weight of this target: services prefer the node on which the targets that pass their \
-                     check have the highest total weight. A target without a weight has the weight 1.",
+                "How important this connectivity target is; the default is 1. Each node adds up the weights \
+                     of the targets that pass their check, and services prefer the node with the highest total.",
             ),
         ],
     )
@@ -1263,5 +1268,9 @@ pub const ELEMENTS: &[Element] = &[
     without_effect("/cluster/uidgid", false, "put this setting in a file in /etc/corosync/uidgid.d instead").repeats(),
     without_effect("/cluster/fence_xvmd", false, "fence_virtd is configured in /etc/fence_virt.conf"),
     without_effect("/cluster/rm/events", true, "event scripts are not supported"),
-    without_effect("/cluster/rm/resource-defaults", true, "set the attribute on each resource instead"),
+    without_effect(
+        "/cluster/rm/resource-defaults",
+        true,
+        "resource defaults are not supported; set each attribute on the individual resources instead",
+    ),
 ];

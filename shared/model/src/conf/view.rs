@@ -632,7 +632,7 @@ impl Reader<'_> {
                 Severity::Error,
                 place,
                 text,
-                "add the attribute with a value of 1 or higher",
+                "add the missing attribute, with a value of 1 or higher",
             );
         }
         self.number(element, name)

@@ -144,11 +144,19 @@ impl FencingTimes {
         let time = seconds(self.detected_ms);
         let method = &self.method;
         if !self.uses_fencing() {
-            sentence!("detected by timeout after {time} s, without fencing", time)
+            sentence!("the node failure is detected by timeout after {time} s, and no fencing is used", time)
         } else if self.is_detected_early {
-            sentence!("detected by the fence device after {time} s, fenced with {method}", time, method)
+            sentence!(
+                "the fence device detects the node failure after {time} s, and the node is fenced with {method}",
+                time,
+                method
+            )
         } else {
-            sentence!("detected by timeout after {time} s, fenced with {method}", time, method)
+            sentence!(
+                "the node failure is detected by timeout after {time} s, and the node is fenced with {method}",
+                time,
+                method
+            )
         }
     }
 }

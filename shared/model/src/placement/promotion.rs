@@ -62,11 +62,14 @@ impl PromotionObstacle<'_> {
     pub fn sentence(self, name: &NodeName) -> Sentence {
         match self {
             Self::Banned(instance) => sentence!(
-                "{instance} is banned from {name}; after a repair, run: crm_resource --clear -r {instance} -N {name}",
+                "{instance} is banned from running on {name}; after you have fixed the cause, lift the ban \
+                     with: crm_resource --clear -r {instance} -N {name}",
                 instance,
                 name
             ),
-            Self::NotRunning => sentence!("{name} has no running instance to promote", name),
+            Self::NotRunning => {
+                sentence!("{name} has no running instance of the service that could be promoted to primary", name)
+            }
             Self::NoScore(instance) => {
                 sentence!(
                     "the resource agent of {instance} has not set a promotion score for {name}, so that node \

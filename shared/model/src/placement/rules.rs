@@ -126,9 +126,17 @@ impl Veto<'_> {
             Self::Standby => sentence!("{name} is in standby", name),
             Self::OutsideDomain => sentence!("{name} is outside the restricted failover domain of the service", name),
             Self::SameFiles(ServiceConflict { service, resource, .. }) => {
-                sentence!("{name} runs {service}, which uses the same files ({resource})", name, service, resource)
+                sentence!(
+                    "this service cannot share {name} with {service}, because both services use the same files \
+                     ({resource})",
+                    name,
+                    service,
+                    resource
+                )
             }
-            Self::Exclusive => sentence!("the service is exclusive, and {name} runs another service", name),
+            Self::Exclusive => {
+                sentence!("the service is exclusive (it needs a node to itself), and {name} runs another service", name)
+            }
             Self::ExclusiveThere => sentence!("{name} runs an exclusive service", name),
             Self::NoData => sentence!("{name} has no up-to-date instance of the database", name),
             Self::Rule(breach) => breach.sentence(name),

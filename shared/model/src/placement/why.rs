@@ -401,15 +401,17 @@ impl Test {
                 )
             }
             Self::Parked => sentence!(
-                "the service was stopped or failed on every node; it starts again after a membership or \
-                    configuration change, or with clusvcadm -e"
+                "the service was stopped, or has failed on every node; it starts again when a node joins or \
+                     leaves, when the configuration changes, or when you run clusvcadm -e"
             ),
             Self::Waits { why } => why.clone(),
             Self::NextAttempt { seconds } => sentence!(
                 "the service failed on every node; the next attempt is in {seconds} s (to start it now: clusvcadm -e)",
                 seconds
             ),
-            Self::Claimed { by } => sentence!("{by} still runs parts of the service and must stop them first", by),
+            Self::Claimed { by } => {
+                sentence!("parts of the service are still running on {by} and must be stopped there first", by)
+            }
             Self::StopFailed { node } => sentence!(
                 "the service failed to stop on {node}; stop it manually there, then run clusvcadm -d and clusvcadm -e",
                 node
@@ -442,27 +444,31 @@ impl Test {
             Self::Exclusive { with, .. } if with.is_empty() => sentence!("no conflict with an exclusive service"),
             Self::Exclusive { rival: Some(rival), .. } if rival.anywhere => {
                 sentence!(
-                    "{service} uses the same address, disk or server ({resource})",
+                    "this service and {service} both use the same address, disk or server program ({resource})",
                     service = rival.service,
                     resource = rival.resource
                 )
             }
             Self::Exclusive { rival: Some(rival), .. } => {
                 sentence!(
-                    "{service} runs there and uses the same files ({resource})",
+                    "{service} runs on this node, and the two services cannot share a node because they use \
+                         the same files ({resource})",
                     service = rival.service,
                     resource = rival.resource
                 )
             }
             Self::Exclusive { with, rival: None } => {
-                sentence!("an exclusive service cannot share a node, and {services} runs there", services = list(with))
+                sentence!(
+                    "an exclusive service cannot share a node, and this node already runs {services}",
+                    services = list(with)
+                )
             }
             Self::Rule { why, .. } => why.clone(),
-            Self::Tried => sentence!("the service just failed to start there"),
+            Self::Tried => sentence!("the service just failed to start on this node"),
             Self::Avoided => {
                 sentence!("the service has just moved away from this node, so this node is now the last choice")
             }
-            Self::Wanted => sentence!("this node was requested"),
+            Self::Wanted => sentence!("this node was named in the request to start or move the service"),
             Self::Database { why } if why.has_no_data() => sentence!(
                 "{why} (bring the data back, restore PostgreSQL with ccs --restoredatabase, or run clusvcadm --start-empty)",
                 why = why.sentence()
@@ -477,14 +483,18 @@ impl Test {
             Self::Targets { lost, .. } => sentence!("does not reach {targets}", targets = lost.join(", ")),
             Self::TargetMoves { moves, allowed } if moves >= allowed => {
                 sentence!(
-                    "{moves} of {allowed} allowed moves used; the service stays on this node until the oldest \
-                         move is outside the time window",
+                    "the service has used {moves} of the {allowed} moves allowed for unreachable connectivity \
+                         targets; it stays on this node until the oldest of these moves is no longer counted",
                     moves,
                     allowed
                 )
             }
             Self::TargetMoves { moves, allowed } => {
-                sentence!("{moves} of {allowed} allowed moves used", moves, allowed)
+                sentence!(
+                    "the service has used {moves} of the {allowed} moves allowed for unreachable connectivity targets",
+                    moves,
+                    allowed
+                )
             }
         }
     }

@@ -130,11 +130,14 @@ impl Reaction {
                     "The service is not restarted, because the client check has not passed since the service started."
                 )
             }
-            Self::Suspended => sentence!("The service is not restarted while it is frozen, locked or incomplete."),
+            Self::Suspended => sentence!(
+                "A failed client check does not restart the service while the service is frozen, locked or being \
+                 changed."
+            ),
             Self::LimitReached => {
                 sentence!("The service is not restarted again, because it was recovered 3 times within an hour.")
             }
-            Self::Report => sentence!("The service is not restarted for this failure."),
+            Self::Report => sentence!("This failure is only reported and does not restart the service."),
         }
     }
 }

@@ -79,8 +79,8 @@ pub fn only_copy_refusal(node: &NodeName, service: &ServiceName) -> (Sentence, S
     (
         sentence!("{node} may have the only copy of the database {name}", node, name),
         sentence!(
-            "keep {node} until another database instance is up to date. If the data on that node is lost, \
-                 accept the loss as described by clustat --problems, then enable {name}",
+            "do not delete {node} until another database instance is up to date. If the data on that node is \
+                 lost, accept the loss as described by clustat --problems, then enable {name}",
             node,
             name
         ),

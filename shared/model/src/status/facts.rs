@@ -351,7 +351,11 @@ impl Reason {
                 }
                 FenceConfirmationKind::Rebooted => sentence!("{node} failed and rebooted", node),
                 FenceConfirmationKind::Assumed => {
-                    sentence!("{node} is assumed to be off (clean_start or skip_undefined)", node)
+                    sentence!(
+                        "{node} is assumed to be off without being fenced, because clean_start or skip_undefined \
+                         is set",
+                        node
+                    )
                 }
             },
             Self::WithoutFencing { node, why } => why.sentence(node),
@@ -392,14 +396,14 @@ impl Reason {
             }
             Self::ExclusiveConflict { rival: Some(rival) } if rival.anywhere => {
                 sentence!(
-                    "{service} uses the same address, disk or server ({resource})",
+                    "this service and {service} both use the same address, disk or server program ({resource})",
                     service = rival.service,
                     resource = rival.resource
                 )
             }
             Self::ExclusiveConflict { rival: Some(rival) } => {
                 sentence!(
-                    "it cannot share a node with {service}, which uses the same files ({resource})",
+                    "it cannot share a node with {service}, because both services use the same files ({resource})",
                     service = rival.service,
                     resource = rival.resource
                 )
@@ -446,7 +450,7 @@ impl Reason {
                     Placement::Requested => sentence!("was requested"),
                     Placement::OnlyNode => sentence!("is the only suitable node"),
                     Placement::DomainScore => sentence!("is preferred by the failover domain"),
-                    Placement::FewestServices if *ready => sentence!("is ready to run it"),
+                    Placement::FewestServices if *ready => sentence!("is ready to run the service"),
                     Placement::FewestServices => sentence!("runs the fewest services"),
                     Placement::LowestId => sentence!("has the lowest node ID of equally suitable nodes"),
                     Placement::SameNode => sentence!("ran it before"),

@@ -214,8 +214,8 @@ impl MoreTargets {
         let Self { node, reaches, other, other_reaches, targets, weighted } = self;
         if *weighted {
             return sentence!(
-                "the connectivity checks that pass have a total weight of {reaches} on {node}, but only \
-                 {other_reaches} on {other}",
+                "{node} has better connectivity: the targets that pass their check have a total weight of \
+                     {reaches} there, but only {other_reaches} on {other}",
                 node,
                 reaches,
                 other,

@@ -119,27 +119,27 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
             → set token="3000" in <totem> to detect a failed node three times as fast
         11:78 info attribute-ignored /cluster/rm/resources/apache[@name='www']/@shutdown_wait
             shutdown_wait of <apache> has no effect
-            → replaced by the stop timeout: <action name="stop" timeout="…"/>
+            → to set how long stopping may take, use <action name="stop" timeout="…"/> instead
         13:52 info attribute-ignored /cluster/rm/resources/named[@name='dns']/@named_sdb
             named_sdb of <named> has no effect
-            → zones are set in the configuration of named
+            → configure the DNS zones in named's own configuration file instead
         15:4 info kind-note /cluster/rm/resources/samba[@name='smb']
-            <samba> differs from RHEL 6
+            <samba> works differently than it did in RHEL 6
             → this resource starts only smb.service; to start nmb, or a Samba unit with another name, use a <systemd unit="…"> resource for each unit
         15:22 info attribute-ignored /cluster/rm/resources/samba[@name='smb']/@config_file
             config_file of <samba> has no effect
             → smb.service always uses /etc/samba/smb.conf
         16:4 info kind-note /cluster/rm/resources/tomcat-6[@name='tc']
-            <tomcat-6> differs from RHEL 6
+            <tomcat-6> works differently than it did in RHEL 6
             → set catalina_home and java_home if they differ from /usr/share/tomcat and /usr/lib/jvm/default-java
         16:24 info attribute-ignored /cluster/rm/resources/tomcat-6[@name='tc']/@config_file
             config_file of <tomcat-6> has no effect
             → use the attributes catalina_home and java_home instead
         17:4 info kind-note /cluster/rm/resources/oracledb[@name='ORCL']
-            <oracledb> differs from RHEL 6
-            → only the database is started; add <oralistener> for the listener
+            <oracledb> works differently than it did in RHEL 6
+            → this resource starts only the Oracle database; to start the listener too, add an <oralistener> resource
         21:4 info kind-note /cluster/rm/resources/clusterfs[@name='gfs']
-            <clusterfs> differs from RHEL 6
+            <clusterfs> works differently than it did in RHEL 6
             → GFS2 needs the package dlm-controld on every node, and lvm2-lockd for a shared volume group
 
         == minimal.conf
@@ -235,7 +235,7 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
             failover domain anywhere has no nodes, so it has no effect
             → add nodes or remove the domain
         48:7 info kind-note /cluster/rm/resources/lvm[@name='vg_data']
-            <lvm> differs from RHEL 6
+            <lvm> works differently than it did in RHEL 6
             → by default, the cluster uses LVM tags to activate the volumes on only one node; set volume_list in lvm.conf on every node, or use vg_access_mode="system_id" instead
         55:106 info attribute-ignored /cluster/rm/service[@name='postgres']/@nfslock
             nfslock of <service> has no effect
@@ -250,7 +250,7 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
             → to move passwords to a root-only file on each node, use luci (Fence devices) or ccs --movesecrets
         34:53 info attribute-ignored /cluster/rm/resources/ip[@address='192.168.1.100/24']/@sleeptime
             sleeptime of <ip> has no effect
-            → the cluster no longer pauses after it removes the address
+            → the cluster no longer pauses after it removes the IP address from a node
 
         == vendor-elements.conf
         3:1 info token-default /cluster
@@ -261,7 +261,7 @@ fn samples_have_no_errors_and_changes_since_rhel_6_are_reported() {
             → no action needed
         4:3 info unknown-element /cluster/acme:inventory
             unknown element <acme:inventory>
-            → it stays in the file, but the cluster ignores it
+            → the element stays in cluster.conf, but the cluster ignores it
         7:5 warning node-not-fenced /cluster/clusternodes/clusternode[@name='v1']
             node v1 has no fence method: if it fails, its services stay down until an administrator confirms that the node is off
             → add a fence device and a method for the node
@@ -328,7 +328,7 @@ fn faults_of_the_cluster_and_its_nodes_are_found() {
              config_version='5' ⇒ 
             1:1 error attribute-missing /cluster
                 <cluster> has no config_version attribute
-                → add the attribute with a value of 1 or higher
+                → add the missing attribute, with a value of 1 or higher
 
             config_version='5' ⇒ config_version='five'
             1:19 error invalid-number /cluster/@config_version
@@ -353,7 +353,7 @@ fn faults_of_the_cluster_and_its_nodes_are_found() {
             nodeid='2' ⇒ 
             5:1 error attribute-missing /cluster/clusternodes/clusternode[@name='n2']
                 <clusternode> has no nodeid attribute
-                → add the attribute with a value of 1 or higher
+                → add the missing attribute, with a value of 1 or higher
 
             nodeid='2' ⇒ nodeid='1'
             5:24 error nodeid-duplicate /cluster/clusternodes/clusternode[@name='n2']/@nodeid
@@ -657,8 +657,8 @@ fn faults_of_resources_are_found() {
 
             <ip ref='10.0.0.1/24'/> ⇒ <ip ref='10.0.0.1/24' monitor_link='0'/>
             12:57 warning attribute-ignored /cluster/rm/service[@name='web']/ip[@ref='10.0.0.1/24']/@monitor_link
-                monitor_link has no effect together with ref
-                → set it in <resources>, or define the resource here without ref
+                the attribute monitor_link has no effect on an element that refers to a resource with ref
+                → set the attribute in the resource's definition in <resources>, or define the resource here instead of using ref
 
             <ip ref='10.0.0.1/24'/> ⇒ <condor name='x'/>
             12:35 error unknown-kind /cluster/rm/service[@name='web']/condor[@name='x']
@@ -678,12 +678,12 @@ fn faults_of_resources_are_found() {
             <ip ref='10.0.0.1/24'/> ⇒ <fs name='x' device='/dev/sda1' mountpoint='/a'/><fs name='y' device='/dev/sda1' mountpoint='/b'/>
             12:97 error value-duplicate /cluster/rm/service[@name='web']/fs[@name='y']/@device
                 device="/dev/sda1" is also used in line 12
-                → two resources of type fs cannot use the same value; define one in <resources> and use ref
+                → two resources of type fs cannot use the same value; define the resource once in <resources>, and refer to it with ref="…"
 
             <ip ref='10.0.0.1/24'/> ⇒ <fs name='x' device='/dev/sda1' mountpoint='/a' self_fence='1' mount_point='/b'/>
             12:98 warning attribute-unknown /cluster/rm/service[@name='web']/fs[@name='x']/@mount_point
                 unknown attribute mount_point of <fs>; it has no effect
-                → remove it, or use <ocf> to pass any parameter to an agent; did you mean mountpoint?
+                → remove the attribute, or use an <ocf> resource, which passes any parameter to its resource agent; did you mean mountpoint?
 
             <ip ref='10.0.0.1/24'/> ⇒ <script name='x' file='httpd'/><script name='x' file='/etc/init.d/x'/>
             12:52 error attribute-invalid /cluster/rm/service[@name='web']/script[@name='x'][1]/@file
@@ -691,12 +691,12 @@ fn faults_of_resources_are_found() {
                 → enter the full path, for example /etc/init.d/httpd
             12:74 error name-duplicate /cluster/rm/service[@name='web']/script[@name='x'][2]/@name
                 script x is already defined in line 12
-                → change the name of one of them; to use one resource twice, define it in <resources> and use ref="x"
+                → change the name of one of the two resources; to use the same resource twice, define it in <resources> and refer to it with ref="x"
 
             <ip ref='10.0.0.1/24'/> ⇒ <script name='x' file='/etc/init.d/x'/><script ref='x'/>
             12:82 error unknown-reference /cluster/rm/service[@name='web']/script[@ref='x']/@ref
                 script x is defined inside a service (line 12), not in <resources>
-                → move the definition to <resources> and use ref in both places
+                → define the resource once in <resources>, and refer to it with ref="…" in both places
 
             <ip ref='10.0.0.1/24'/> ⇒ <ip ref='10.0.0.1/24'><nfsexport name='e'/></ip>
             12:57 error nesting-forbidden /cluster/rm/service[@name='web']/ip[@ref='10.0.0.1/24']/nfsexport[@name='e']
@@ -726,17 +726,17 @@ fn faults_of_resources_are_found() {
             <resources> ⇒ <resources><ip address='10.0.0.1/24'/>
             11:43 error name-duplicate /cluster/rm/resources/ip[@address='10.0.0.1/24'][2]/@address
                 ip 10.0.0.1/24 is already defined in line 11
-                → change the address of one of them; to use one resource twice, define it in <resources> and use ref="10.0.0.1/24"
+                → change the address of one of the two resources; to use the same resource twice, define it in <resources> and refer to it with ref="10.0.0.1/24"
 
             </rm> ⇒ <service name='b'><ip ref='10.0.0.1/24'/></service></rm>
             13:19 error shared-by-services /cluster/rm/service[@name='b']/ip[@ref='10.0.0.1/24']
                 service:web and service:b use the same address 10.0.0.1
-                → use it in only one of the services; as long as service:web is enabled, service:b will not start
+                → use this resource in only one of the two services; as long as service:web is enabled, service:b will not start
 
             </rm> ⇒ <vm name='g'><ip address='10.0.0.7'/></vm></rm>
             13:14 error nesting-forbidden /cluster/rm/vm[@name='g']/ip[@address='10.0.0.7']
                 a virtual machine cannot contain <ip>
-                → move it to a separate service
+                → move the resource out of the virtual machine into a separate service
         "#]],
     );
 }
@@ -788,7 +788,7 @@ fn ineffective_marks_are_reported() {
                 → define it separately in each service, or remove __independent_subtree
             12:112 error shared-by-services /cluster/rm/service[@name='b']/ip[@ref='10.0.0.1/24']
                 service:web and service:b use the same address 10.0.0.1
-                → use it in only one of the services; as long as service:web is enabled, service:b will not start
+                → use this resource in only one of the two services; as long as service:web is enabled, service:b will not start
 
             <ip ref='10.0.0.1/24'/></service> ⇒ <ip ref='10.0.0.1/24' __independent_subtree='1' __max_restarts='3'/></service>
             12:83 warning isolation-ignored /cluster/rm/service[@name='web']/ip[@ref='10.0.0.1/24']/@__max_restarts
@@ -818,8 +818,8 @@ fn require_witness_with_power_off_is_reported() {
                 fence device pdu is not used by any node
                 → add it to a fence method, or remove it
             8:92 warning witness-never /cluster/fencedevices/fencedevice[@name='pdu']/@action
-                fence device pdu leaves the node powered off, but require_witness waits until it reboots
-                → use action="reboot"; otherwise power on the node or run fence_ack_manual after each fencing
+                fence device pdu leaves the node powered off, but with require_witness the cluster recovers services only after the fenced node has rebooted
+                → use action="reboot"; otherwise, each time the node is fenced, you must power it on or run fence_ack_manual
         "#]],
     );
 }

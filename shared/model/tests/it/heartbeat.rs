@@ -482,7 +482,7 @@ fn passwords_of_fence_devices_are_not_shown() {
     let import = import(&folder);
     assert!(!format!("{:?}", import.report).contains("geheim"));
     let question = import.report.questions.iter().find(|question| question.rule == "fencing").unwrap();
-    assert_eq!(&*question.text, "How is a failed node powered off? ha.cf has no device for a.");
+    assert_eq!(&*question.text, "How should the new cluster power off a failed node? ha.cf has no fence device for a.");
 }
 
 /// A small seeded generator, so that files are reproducible.

@@ -94,7 +94,7 @@ fn describe_attribute(kind: &ResourceKind, attribute: &Attribute) -> String {
             notes.push(format!("parameter `{parameter}` of the agent"));
         }
         AttributeMapping::OptionOf { parameter, .. } => notes.push(format!("added to the parameter `{parameter}`")),
-        AttributeMapping::Ignored(reason) => notes.push(format!("no effect: {reason}")),
+        AttributeMapping::Ignored(reason) => notes.push(format!("has no effect ({reason})")),
         AttributeMapping::Parameter(_)
         | AttributeMapping::Truth(_)
         | AttributeMapping::Composed

@@ -126,8 +126,8 @@ fn changes_of_project(
         store::backup_text(application),
         listed(&needed).map(|names| {
             sentence!(
-                "Start these required containers, and move the service to another node if they keep failing \
-                 (needed=): {names}",
+                "Start these required containers (set with needed=), and move the service to another node if \
+                     they keep failing: {names}",
                 names
             )
         }),
@@ -135,7 +135,11 @@ fn changes_of_project(
             sentence!("Start these containers, and restart them only as the Compose file specifies: {names}", names)
         }),
         listed(&application.jobs).map(|names| {
-            sentence!("These containers have exited, so they will run only after an update: {names}", names)
+            sentence!(
+                "These containers have exited, so they are treated as one-time jobs and run again only after an \
+                 update: {names}",
+                names
+            )
         }),
         listed(&application.skip).map(|names| {
             sentence!("These containers will not be started, because they are not running now: {names}", names)
@@ -156,7 +160,11 @@ fn changes(wanted: &ApplicationSpec, survey: &Survey) -> Vec<Sentence> {
     );
     let names = listed(survey.projects().map(|it| &it.application.project)).unwrap_or_default();
     all.push(match (wanted.joins, survey.others.is_empty()) {
-        (true, _) => sentence!("Add {names} to the service {name}; its existing containers keep running", names, name),
+        (true, _) => sentence!(
+            "Add {names} to the service {name}; the containers that are already in the service keep running",
+            names,
+            name
+        ),
         (false, true) => match wanted.probe_port.filter(|_| address.is_empty()) {
             Some(port) => sentence!("Start the project as the service {name} with the probe port {port}", name, port),
             None => sentence!("Start the project as the service {name} at {address}", name, address),
@@ -344,7 +352,8 @@ impl AddApplication {
         let command = commands::line(
             ["ccs", "-h", node, "--rmapp", self.service.name.bare()].into_iter().chain(project.as_deref()),
         );
-        let advice = sentence!("To return to plain Compose, run: {command}", command);
+        let advice =
+            sentence!("To run the containers with Docker Compose again, outside the cluster, run: {command}", command);
         if self.joins.is_some() {
             self.await_joined(&start).await.map_err(|error| with_advice(error, advice))?;
             return answer_patiently(&start).await;

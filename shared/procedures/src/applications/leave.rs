@@ -51,8 +51,9 @@ impl LeavingProject {
         };
         if !needed.iter().any(|it| it.eq_ignore_ascii_case(NONE_NEEDED)) {
             return Err(Failure::refused(sentence!(
-                "The service requires containers of {project}. Set needed=none for the project and remove its \
-                     client check first, or hand all of {name} back to Docker Compose",
+                "Containers of {project} are marked as required for the service. First set needed=none for \
+                     the project and remove its client check, or hand the whole service {name} back to Docker \
+                     Compose",
                 project,
                 name
             )));
@@ -93,8 +94,8 @@ impl LeavingProject {
             }),
             Some(sentence!("Copy the volumes back to Docker on {node}", node)),
             Some(sentence!(
-                "Start {project} on that node with docker compose up. The other projects can reach it only \
-                     while they run on {node}",
+                "Start {project} on {node} with docker compose up. The projects that stay in the service can \
+                     reach {project} only while the service runs on {node}",
                 project,
                 node
             )),
@@ -118,7 +119,8 @@ impl LeavingProject {
             return Ok(());
         }
         Err(Failure::refused(sentence!(
-            "Nothing was started, because {name} does not run on {node}; relocate it there",
+            "No containers were started, because the service {name} is not running on {node}; relocate the \
+                 service to that node",
             name,
             node
         )))

@@ -150,13 +150,18 @@ impl RemoveApplication {
             sentence!("Stop the service {name}, and remove it from the cluster", name),
             sentence!("Copy the volumes back to Docker on {node}", node),
             sentence!(
-                "Start {names} there with docker compose up. Clients must then use the address of {node}",
+                "Start {names} on {node} with docker compose up. Clients must then connect to the address of \
+                     that node",
                 names,
                 node
             ),
         ];
         let freed = folder.as_ref().map(|it| {
-            sentence!("Keep the files of the folder {name} on {node}, and free its space", name = it.name, node)
+            sentence!(
+                "Remove the replicated folder {name} to free its disk space, but keep its files on {node}",
+                name = it.name,
+                node
+            )
         });
         review.changes = changes.into_iter().chain(freed).map(Text::from).collect();
         let accepted = digest(&review);
@@ -274,8 +279,8 @@ impl RemoveApplication {
 
     fn left_down(&self) -> Sentence {
         sentence!(
-            "{name} is no longer managed by the cluster and may be down. Retry the task to give its volumes \
-                 back to it",
+            "{name} is no longer managed by the cluster and may be down. Retry the task to copy its volumes \
+                 back to Docker",
             name = self.project().unwrap_or(self.service.bare())
         )
     }

@@ -22,15 +22,15 @@ pub(super) async fn is_supported(cluster: &dyn Cluster) -> bool {
 
 pub(super) fn unsupported() -> Failure {
     Failure::refused(sentence!(
-        "a member runs an older release, which does not support a separate volume store; upgrade all nodes, and reload \
-         rgmanager on each"
+        "a node runs an older release, which cannot keep Docker volumes in a separate directory (store=); \
+             upgrade all nodes, and reload rgmanager on each"
     ))
 }
 
 pub(super) fn question(directory: &str) -> Sentence {
     sentence!(
-        "There is no shared folder for the volumes next to {directory}. Specify a folder that all nodes \
-             mount, with store=PATH",
+        "No shared directory for the Docker volumes was found next to {directory}. Use store=PATH to specify \
+             a directory that all nodes mount",
         directory
     )
 }
@@ -116,7 +116,8 @@ pub(super) async fn choose(
         Some(_) if !is_supported => return Err(unsupported()),
         Some(_) if wanted.data != DataSharing::Shared => {
             return Err(Failure::refused(sentence!(
-                "store= can be used only if the project is in a directory that all nodes mount"
+                "a separate directory for Docker volumes (store=) can be used only if the Compose project is \
+                     in a directory that all nodes mount"
             )));
         }
         Some(given) => Some(given.to_owned()),
@@ -129,8 +130,8 @@ pub(super) async fn choose(
     }
     if let Some(path) = earlier_data.as_ref().filter(|it| **it != placed.data_folder()) {
         return Err(Failure::refused(sentence!(
-            "A previous service left its volumes in {path}. Use the same values for data= and store= as that \
-                 service did",
+            "A previous service left its Docker volumes in {path}. Use the same values for data= and store= \
+                 as that service did",
             path
         )));
     }

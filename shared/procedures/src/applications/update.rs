@@ -36,7 +36,7 @@ const ANSWER_WAIT: Duration = Duration::from_secs(60);
 steps! {
     Renew = "images-renew": "Get the images",
     Fetch = "images-copy": "Copy the images",
-    Save = "images-save": "Switch to the images",
+    Save = "images-save": "Switch the service to the selected images",
     Start = "service-start": "Start and test the service",
 }
 

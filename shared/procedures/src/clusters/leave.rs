@@ -29,7 +29,7 @@ const POLL: Duration = Duration::from_millis(500);
 steps! {
     Leave = "leave": "Leave the cluster",
     ClusterConf = "cluster-conf": "Prepare the configuration",
-    Forget = "forget": "Delete key and configuration",
+    Forget = "forget": "Delete the cluster key and configuration",
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +60,7 @@ pub fn lost_copies(conf: &Conf, node: &NodeName) -> Vec<Text> {
         for prerequisite in &service.prerequisites {
             if let Prerequisite::Folder { name, .. } = prerequisite {
                 lost.push(sentence!(
-                    "The folder {name} loses its replica on {node}. The files stay on that node.",
+                    "The replicated folder {name} loses its replica on {node}. The files stay on that node.",
                     name,
                     node
                 ));

@@ -65,8 +65,12 @@ impl Pairings {
         let answers = join_all(nodes.iter().map(|node| cluster.call(node, calls::MANAGERS, &()))).await;
         for (node, answer) in nodes.into_iter().zip(answers) {
             let gap = |error: &Failure| {
-                sentence!("the managers paired with {node} are missing from this list: {why}", node, why = error.text())
-                    .into()
+                sentence!(
+                    "this list does not show the luci and ccs installations that are paired with {node}: {why}",
+                    node,
+                    why = error.text()
+                )
+                .into()
             };
             all.gaps.extend(answer.as_ref().err().map(gap));
             for manager in answer.into_iter().flat_map(|it| it.managers) {
@@ -140,8 +144,8 @@ pub async fn revoke(cluster: &dyn Cluster, typed: &str) -> Result<RevocationResu
     }
     let gaps = failed.map(|(node, error)| {
         sentence!(
-            "{node} will revoke this manager as soon as the node is a cluster member and runs the current \
-                 version of ricci ({why})",
+            "{node} will revoke the access of this luci or ccs as soon as the node is a cluster member and \
+                 runs the current version of ricci ({why})",
             node,
             why = error.text()
         )

@@ -21,7 +21,7 @@ use crate::runner::procedure::{Preconditions, Procedure, Stage, called};
 steps! {
     Certificate = "witness-certificate": "Update the certificate",
     Conf = "witness-conf": "Write the configuration",
-    Vote = "witness-vote": "Wait for the vote",
+    Vote = "witness-vote": "Wait for the witness to vote",
 }
 
 /// The certificate contains a private key, so it is the secret of the task.
@@ -74,7 +74,11 @@ impl Witness {
                 _ => Ok("certificate deleted".into()),
             };
         }
-        let lost = || Failure::refused("the certificate is not stored; cancel this task and set up the witness again");
+        let lost = || {
+            Failure::refused(
+                "the witness certificate was not saved with this task; cancel the task and set up the witness again",
+            )
+        };
         let text = ctx.task.secret(ctx.step).ok_or_else(lost)?;
         ctx.call(calls::PUT_WITNESS_CERTIFICATE, &WitnessCertificate { text }).await?;
         Ok("certificate installed".into())

@@ -125,7 +125,12 @@ pub async fn find_rival(
 
 /// Stores the secret key and the passphrase that the user has entered.
 pub(crate) async fn store_key(ctx: &Context<'_>, setup: &Setup, nodes: &[NodeName]) -> Result<Text> {
-    let lost = || Failure::refused(sentence!("the secret key was not saved with this task; start a new task"));
+    let lost = || {
+        Failure::refused(sentence!(
+            "the secret key or passphrase for the backups was not saved with this task; start a new task and enter it \
+         again"
+        ))
+    };
     let secrets = ctx.task.secret(ctx.step).unwrap_or_default();
     let mut text = Text::default();
     for (line, (_, name)) in setup.new_secrets().into_iter().enumerate() {

@@ -47,7 +47,7 @@ steps! {
     Passwords = "service-passwords": "Store the passwords",
     Flush = "restore-flush": "Archive the latest commits",
     Test = "restore-test": "Test the restore",
-    Restore = "restore-data": "Restore next to the current data",
+    Restore = "restore-data": "Restore the backup into a separate directory",
     Replace = "restore-replace": "Stop the database and replace its data",
     Promote = "restore-promote": "Start the restored primary",
     Copy = "database-copy": "Make the replica",

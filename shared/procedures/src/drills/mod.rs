@@ -354,7 +354,13 @@ fn awaited_copy(service: &ServiceStatus, node: &NodeName) -> Text {
     let folders = service.folders.iter().map(|folder| Text::from(folders::state_text::protection(folder)));
     let name = service.name.bare();
     let state = Text::clauses(copies.map(databases::state_text::state).chain(folders));
-    sentence!("{name} returns to {node} when its instance there is ready: {state}", name, node, state).into()
+    sentence!(
+        "{name} will move back to {node} as soon as its data on that node is ready; current state: {state}",
+        name,
+        node,
+        state
+    )
+    .into()
 }
 
 /// The origin of the request that brought the service into its state.

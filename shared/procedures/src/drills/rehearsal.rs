@@ -140,7 +140,7 @@ impl Procedure for Rehearsal {
         Err(Failure::refused(match returned {
             Ok(_) => sentence!("{cause}. {name} runs on {node} again", cause, name, node),
             Err(lack @ Failure::Refused(_)) => {
-                sentence!("{cause}. Moving back did not help: {lack}", cause, lack = lack.text())
+                sentence!("{cause}. Moving back to the original node did not help: {lack}", cause, lack = lack.text())
             }
             Err(error) => return Err(error),
         }))

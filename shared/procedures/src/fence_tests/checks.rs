@@ -21,8 +21,8 @@ const WRONG_PLUG: &str = "no-such-plug-7f3a";
 /// Words from fence_xvm's "Timed out waiting for response", printed when no virtual machine host responds. A host with
 /// a different key does not respond either (docs/reference/fencing.md#fence_xvm).
 const NO_HOST: [&str; 2] = ["Timed", "response"];
-const NO_HOST_ADVICE: &str = "fence_virtd did not respond or uses a different key; compare the host's key with the \
-    SHA-256 on the device's page";
+const NO_HOST_ADVICE: &str = "fence_virtd on the virtual machine host did not respond, or uses a different key; \
+    compare the SHA-256 checksum of the host's key with the one on the fence device's page";
 /// Arguments that name the node on the device.
 const PLUGS: [&str; 2] = ["plug", "port"];
 

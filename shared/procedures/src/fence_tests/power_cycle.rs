@@ -183,7 +183,10 @@ pub(super) async fn fence(ctx: &Context<'_>, word: &str) -> Result<Text> {
     }
     let own = now.as_ref().and_then(|now| now.node(name));
     let own = own.ok_or_else(|| {
-        Failure::unreachable(sentence!("{name} was not fenced; check the result under Requests", name))
+        Failure::unreachable(sentence!(
+            "{name} was not fenced; check the result of the fence request under Requests",
+            name
+        ))
     })?;
     if let Some(outcome) = own.last_fenced.as_ref().filter(|_| is_new(own)) {
         card.fenced_at = Some(ctx.cluster.now_ms());
@@ -196,7 +199,8 @@ pub(super) async fn fence(ctx: &Context<'_>, word: &str) -> Result<Text> {
             card.answer = success(method, by.as_str()).into();
         } else {
             card.verdict = ProofVerdict::Failed;
-            card.answer = "the node was marked as fenced without a fence agent".into();
+            card.answer =
+                "the node was marked as fenced although no fence agent fenced it, so the test proves nothing".into();
         }
         ctx.keep(NoteKey::PowerCycle(name), &card).await?;
         return Ok(answer(&card));

@@ -56,9 +56,9 @@ async fn require_none_left(cluster: &dyn Cluster, node: &NodeName, query: &Folde
         return Ok(());
     }
     let text = sentence!(
-        "{name} last ran on {node}, which is not one of the two replica nodes, so its files there would not \
-             be copied. Include {node}, or copy the files to one of the two nodes and choose that node as the \
-             source",
+        "{name} last ran on {node}, but that node is not one of the two chosen for the replicated folder, so \
+             its files would not be copied. Choose {node} as one of the two, or copy the files to one of them \
+             yourself and select that node to copy the data from",
         name,
         node
     );
@@ -183,7 +183,11 @@ impl Procedure for AddFolder {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Creating the folder {name} in {cluster}", name = self.folder().name, cluster = called(cluster))
+        sentence!(
+            "Creating the replicated folder {name} in {cluster}",
+            name = self.folder().name,
+            cluster = called(cluster)
+        )
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {

@@ -56,7 +56,7 @@ impl Procedure for GrowFolder {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Growing the folder {name} in {cluster}", name = self.name, cluster = called(cluster))
+        sentence!("Enlarging the replicated folder {name} in {cluster}", name = self.name, cluster = called(cluster))
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {

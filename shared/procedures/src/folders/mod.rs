@@ -114,7 +114,8 @@ async fn is_disabled(ctx: &Context<'_>, service: &ServiceName) -> bool {
 /// Between the last pass and the switch. Nothing keeps an operator from enabling the service.
 async fn require_paused(ctx: &Context<'_>, service: &ServiceName) -> Result<()> {
     let text = sentence!(
-        "{name} was enabled while its files were being copied, so it continues to use the original files",
+        "the service {name} was enabled while its files were being copied, so it still uses the original \
+             files instead of the copy",
         name = service.bare()
     );
     if is_disabled(ctx, service).await { Ok(()) } else { Err(Failure::refused(text)) }

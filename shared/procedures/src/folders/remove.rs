@@ -115,7 +115,7 @@ impl Procedure for RemoveFolder {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Removing the folder {name} in {cluster}", name = self.name, cluster = called(cluster))
+        sentence!("Removing the replicated folder {name} in {cluster}", name = self.name, cluster = called(cluster))
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {

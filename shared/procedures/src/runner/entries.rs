@@ -136,7 +136,8 @@ impl ResourceInput<'_> {
             if depth.is_some_and(|depth| depth.parse::<u32>().is_err()) {
                 faults.push(FieldError::new(
                     format!("action-{row}-depth"),
-                    "enter the check depth as a whole number, or * for all depths",
+                    "enter the depth (thoroughness level) of the status check as a whole number, or * for all \
+                         depths",
                 ));
             }
             if action.get("name").is_none_or(String::is_empty) {

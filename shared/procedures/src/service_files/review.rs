@@ -99,7 +99,10 @@ impl FileChoice {
             return Ok(None);
         }
         if self.stops_copying() {
-            let text = sentence!("cannot restore a version and stop synchronizing in one step; restore it first");
+            let text = sentence!(
+                "cannot restore an earlier version of the files and stop synchronizing them in one step; restore \
+                 the version first"
+            );
             return Err(Failure::field("version", text));
         }
         let mut found = versions(cluster, conf, service).await.versions;
@@ -197,9 +200,9 @@ impl SyncFiles {
             warning(
                 sentence!("{node} is not a member", node),
                 sentence!(
-                    "The node receives the files when it joins, and its own files are saved as an earlier \
-                         version. If it has edits that the other nodes do not have, you are asked again which \
-                         files to use."
+                    "When the node joins the cluster, it receives the synchronized files, and its own copies \
+                         are saved as an earlier version. If its copies contain edits that the other nodes do not \
+                         have, you are asked again which files to use."
                 ),
             )
         }));
@@ -250,7 +253,7 @@ impl SyncFiles {
                 .into(),
             );
             let files = file_list(&replaced);
-            let text = sentence!("Undo the later changes to {files}", files);
+            let text = sentence!("Undo the changes made to {files} since the version that you are restoring", files);
             review.changes.extend((!replaced.is_empty()).then(|| text.into()));
             return Ok(());
         }

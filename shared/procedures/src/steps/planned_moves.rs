@@ -280,7 +280,8 @@ impl Handover<'_> {
         }
         if let Some(service) = self.converted(&view).await? {
             return Err(Failure::refused(sentence!(
-                "{cause}. No service was moved back, because updated packages may have converted the data of {name}. If the older packages can read it, run: {command}",
+                "{cause}. No service was moved back, because the updated packages may have converted the data \
+                     of {name} to a newer format. If the older packages can still read that data, run: {command}",
                 cause,
                 name = service.bare(),
                 command = format!("clusvcadm --{} {}", back.verb(), shell_word(node))
@@ -294,9 +295,17 @@ impl Handover<'_> {
             Err(error) => return Err(error),
         };
         Err(Failure::refused(match lack {
-            Some(lack) => sentence!("{cause}. Moving back did not help: {lack}", cause, lack),
-            None if is_parked => sentence!("{cause}. Clients are served again, and {node} is in standby", cause, node),
-            None => sentence!("{cause}. Clients are served again, and {node} is not in standby", cause, node),
+            Some(lack) => sentence!("{cause}. Moving back to the original node did not help: {lack}", cause, lack),
+            None if is_parked => sentence!(
+                "{cause}. The services were moved back and serve clients again; {node} is in standby",
+                cause,
+                node
+            ),
+            None => sentence!(
+                "{cause}. The services were moved back and serve clients again; {node} is not in standby",
+                cause,
+                node
+            ),
         }))
     }
 

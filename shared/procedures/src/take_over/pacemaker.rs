@@ -110,8 +110,8 @@ impl TakeOver {
                 let import = translate(files, Answers(answers.clone()));
                 let document =
                     import.document.filter(|it| !import.report.has_errors() && preview_digest(it) == *previewed);
-                let differs =
-                    "the running cluster differs from the preview; cancel this task, and read the files from a node";
+                let differs = "the configuration of the running Pacemaker cluster differs from the preview; cancel \
+                    this task, and import again with the files read directly from a node";
                 document.map(|document| document.print()).ok_or_else(|| Failure::refused(differs))
             }
         }

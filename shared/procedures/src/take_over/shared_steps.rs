@@ -70,8 +70,11 @@ impl Nodes<'_> {
         }
         let mut problems = self.query_devices(conf).await.0;
         if !problems.is_empty() && imports::could_do_without_fencing(conf) {
-            problems
-                .push("no service has shared data, so you can also import the files with without-fencing=yes".into());
+            problems.push(
+                "no service has shared data, so you can do without fencing: import the configuration files \
+                     with without-fencing=yes"
+                    .into(),
+            );
         }
         problems
     }

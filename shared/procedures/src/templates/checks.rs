@@ -39,7 +39,7 @@ pub fn announcement(wanted: &ServiceFromTemplate) -> Option<Sentence> {
 
 pub(super) fn fault(wanted: &ServiceFromTemplate) -> Option<FieldError> {
     let text = match Page::parse(wanted.page.as_deref()?) {
-        _ if !has_further_checks(wanted) => sentence!("a web page to check cannot be specified for this template"),
+        _ if !has_further_checks(wanted) => sentence!("this template does not support a client check of a web page"),
         _ if wanted.listen().is_none() => sentence!("{parameter} is required", parameter = "address"),
         parsed => parsed.err()?,
     };
@@ -142,7 +142,8 @@ pub(super) async fn add_for_ports(
     }
     if wanted.page.is_none() && answers.iter().any(|answer| answer.kind.has("path")) {
         said.push(sentence!(
-            "to monitor the back end as well, add a client check with the path of a page that depends on it"
+            "to also monitor the back end of the web server, add a client check for a page that works only \
+                 when the back end does"
         ));
     }
     Ok(said.into_iter().map(Text::from).collect())

@@ -59,7 +59,7 @@ pub(super) fn faults(wanted: &ServiceFromTemplate) -> Vec<FieldError> {
     };
     let mut faults: Vec<FieldError> = entries.into_iter().filter_map(fault).collect();
     if is_aws && wanted.address.is_some() && !wanted.ip().is_some_and(|address| address.is_ipv4()) {
-        faults.push(FieldError::new("address", sentence!("an overlay address must be an IPv4 address")));
+        faults.push(FieldError::new("address", sentence!("an AWS overlay IP address must be an IPv4 address")));
     }
     faults
 }

@@ -83,9 +83,15 @@ fn unanswered(wanted: &ServiceFromTemplate, report: &Report) -> Option<Finding> 
     let node = &report.node;
     let why = report.facts.as_ref().err()?;
     let text = sentence!("Cannot check {node}: {why}", node, why);
-    let remedy = sentence!("Correct this and try again, or choose a restricted failover domain without {node}.", node);
+    let remedy = sentence!(
+        "Fix the problem on {node} and try again, or choose a restricted failover domain that does not include \
+         that node.",
+        node
+    );
     match (report.may_run, wanted.template.server().is_some(), wanted.device.is_some()) {
-        (true, false, false) => Some(warning(text, sentence!("The service may fail to start there."))),
+        (true, false, false) => {
+            Some(warning(text, sentence!("The service may fail to start on the node that could not be checked.")))
+        }
         (true, ..) => Some(error(text, remedy)),
         (false, _, true) => Some(warning(text, sentence!("Make sure that {node} has not mounted the disk.", node))),
         (false, _, false) => None,
@@ -173,7 +179,7 @@ fn differences(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Re
                 )
             });
     }
-    let same = |text| error(text, sentence!("Install and configure the server in the same way on all nodes."));
+    let same = |text| error(text, sentence!("Install and configure the database server in the same way on all nodes."));
     texts.into_iter().flatten().map(same).chain(users).collect()
 }
 
@@ -198,7 +204,8 @@ fn network(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Respon
     }
     let is_bound = |it: &Profile| !it.ports.is_empty() && it.ports.iter().all(|port| port.is_bound);
     if let Some(nodes) = those(hosts, |facts| address.is_ipv4() && facts.profile.as_ref().is_some_and(is_bound)) {
-        let text = sentence!("The server on {nodes} listens only on some addresses", nodes);
+        let text =
+            sentence!("The server program on {nodes} listens only on specific IP addresses, not on all of them", nodes);
         findings.push(warning(
             text,
             sentence!("Make sure that the server is also configured to listen on {address}.", address),
@@ -214,7 +221,11 @@ fn network(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Respon
     findings.extend(deaf.into_iter().map(|(config, nodes)| {
         error(
             sentence!("The server on {nodes} does not listen on {address}", nodes, address),
-            sentence!("Add the address in {config}, or in a file that it includes.", config),
+            sentence!(
+                "Add the IP address of the service to the listen addresses in {config}, or in a file that it \
+                 includes.",
+                config
+            ),
         )
     }));
     let taken = grouped(hosts, |facts| {
@@ -224,7 +235,10 @@ fn network(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Respon
     findings.extend(taken.into_iter().map(|(program, nodes)| {
         error(
             sentence!("Port {port} is in use by {program} on {nodes}", port, program, nodes),
-            sentence!("Stop and disable that program, or let each server listen only on its own address."),
+            sentence!(
+                "Stop and disable the program that uses the port, or configure the two programs to listen on \
+                 different IP addresses."
+            ),
         )
     }));
     findings
@@ -233,12 +247,17 @@ fn network(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Respon
 fn logins(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
     if wanted.template == ServiceTemplate::Nfs && wanted.target.is_none() && !found.target.is_empty() {
         return vec![warning(
-            sentence!("NFS has no passwords: every machine in {network} can read and write", network = found.target),
+            sentence!(
+                "NFS does not ask for a password, so every machine in {network} can read and write the exported files",
+                network = found.target
+            ),
             wanted.remedy(
-                sentence!("To restrict access, enter the machines that may connect as clients."),
                 sentence!(
-                    "To restrict access, enter the machines that may connect as clients. With ccs, add \
-                     target=NETWORK."
+                    "To restrict access to the NFS export, enter the client machines that are allowed to connect."
+                ),
+                sentence!(
+                    "To restrict access to the NFS export, enter the client machines that are allowed to \
+                         connect. With ccs, add target=NETWORK."
                 ),
             ),
         )];
@@ -297,18 +316,25 @@ fn local_folder(wanted: &ServiceFromTemplate, directory: &str, holds_other: bool
         ),
         None if wanted.skips_fencing() => warning(
             text,
-            sentence!("Keep identical files on all nodes. If clients write data, the service needs fencing."),
+            sentence!(
+                "Keep the data files identical on all nodes yourself. If clients write data, the service cannot \
+                 safely fail over without fencing."
+            ),
         ),
         None if wanted.is_from_console => warning(
             text,
             sentence!(
-                "That is fine if all nodes have the same read-only data. Otherwise choose a replicated folder or a shared disk below, or add a replicated folder later on the service's page."
+                "Data on local disks is fine if it is read-only and identical on all nodes. Otherwise choose \
+                     a replicated folder or a shared disk below, or add a replicated folder later on the \
+                     service's page."
             ),
         ),
         None => warning(
             text,
             sentence!(
-                "Unless all nodes have the same read-only data, enter the size of a replicated folder (size=20G) or a shared disk (device=DISK). To replicate it later, run: {command}",
+                "If the data changes or differs between the nodes, enter the size of a replicated folder \
+                     (size=20G) or the name of a shared disk (device=DISK). To replicate the data later, run: \
+                     {command}",
                 command = commands::line([
                     "ccs",
                     "--addfolder",
@@ -394,8 +420,8 @@ pub(super) fn of_services(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
             (Some(thing), _) => Some(error(
                 sentence!("The service {service} already uses {thing}", service, thing),
                 sentence!(
-                    "Each service needs its own IP address and disk. Services that can run on the same node \
-                     cannot use the same server either."
+                    "Each service needs its own IP address and disk. Two services that can run on the same \
+                         node must also use different server programs or systemd units."
                 ),
             )),
             (None, Some(port)) => {

@@ -245,7 +245,9 @@ impl Creation {
             return Ok(());
         }
         Err(Failure::refused(sentence!(
-            "{directory} on {node} has changed since it was copied to {device}. Empty the disk to copy it again, or rename the directory to use the disk as it is",
+            "{directory} on {node} has changed since it was copied to {device}. Either empty the disk so that \
+                 the directory is copied again, or rename the directory to keep the data that is already on the \
+                 disk",
             directory,
             node,
             device

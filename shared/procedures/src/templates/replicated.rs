@@ -23,9 +23,10 @@ pub(super) fn with_device(wanted: &ServiceFromTemplate) -> Result<ServiceFromTem
             device: Some(drbd::device(&folders::resource_name(&wanted.name))),
             ..wanted.clone()
         }),
-        (Some(_), _) => {
-            Err(Failure::field("size", sentence!("enter either the size of a replicated folder or a shared disk")))
-        }
+        (Some(_), _) => Err(Failure::field(
+            "size",
+            sentence!("enter either a size for a replicated folder or the name of a shared disk, but not both"),
+        )),
     }
 }
 

@@ -20,7 +20,7 @@ use crate::runner::procedure::Stage;
 
 steps! {
     Passwords = "service-passwords": "Store the passwords",
-    FolderKey = "folder-key": "Store the key of the folder",
+    FolderKey = "folder-key": "Store the secret key for the replicated folder",
     Folder = "folder-create": "Create the replica",
     FirstPass = "folder-first-pass": "Copy the files",
     /// Stops the server, and disables it at boot.
@@ -104,7 +104,7 @@ impl Review {
             ("Ports", profile.ports_text()),
             ("Client check", self.check.clone().unwrap_or_default()),
             ("Data folders", profile.folders_text()),
-            ("Proposed files (not copied)", self.proposed_files.join(", ")),
+            ("Files suggested for synchronization (not copied)", self.proposed_files.join(", ")),
         ];
         all.into_iter().filter(|(_, value)| !value.is_empty()).collect()
     }
@@ -270,7 +270,11 @@ fn proposed_source<'a>(
     let largest = sources.iter().rev().max_by_key(|(node, bytes)| (*bytes, runs(node))).map(|(node, _)| node);
     let serving = sources.iter().rev().max_by_key(|(node, bytes)| (runs(node), *bytes)).map(|(node, _)| node);
     let Some((node, other)) = serving.zip(largest).filter(|_| serving != largest) else { return (largest, None) };
-    let text = sentence!("The server is running on {node}, but {other} holds more data", node, other);
+    let text = sentence!(
+        "The server program is running on {node}, but its data directory on {other} contains more data",
+        node,
+        other
+    );
     let remedy = wanted.remedy(
         sentence!("Choose the node to copy the data from."),
         sentence!("Choose the node to copy the data from. With ccs, add source=NODE."),

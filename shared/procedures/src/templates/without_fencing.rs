@@ -77,7 +77,7 @@ pub(super) fn add(wanted: &ServiceFromTemplate, conf: &Conf, hosts: &[Responding
     match those(hosts, |facts| facts.gateway != Some(gateway)) {
         Some(nodes) if wanted.gateway.is_some() => review.add(vec![error(
             sentence!("{gateway} does not answer pings from {nodes}", gateway, nodes),
-            sentence!("Enter a router or server that answers pings, or enter none."),
+            sentence!("As the gateway, enter a router or server that answers pings, or enter the word none."),
         )]),
         Some(_) => {}
         None => {
@@ -111,7 +111,8 @@ fn offer(wanted: &ServiceFromTemplate, conf: &Conf, service: &ServiceSpec) -> Op
         && conf.why_fencing_is_required(conf.service(&service.name)?).is_none();
     (is_open && suits).then(|| {
         let in_console = sentence!(
-            "The cluster has no fencing, so {name} stays down when its node fails. It has no shared data, so you can set Fail over to “without fencing” below.",
+            "The cluster has no fencing, so {name} stays down when its node fails. Because the service has no \
+                 shared data, you can choose “without fencing” in the Fail over field below.",
             name = wanted.name
         );
         let with_ccs = sentence!(

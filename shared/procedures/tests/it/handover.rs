@@ -94,10 +94,11 @@ fn data_that_updated_packages_may_have_converted_does_not_return() {
     for (units, words, expected) in [
         (
             converting,
-            "converted the data of web. If the older packages can read it, run: clusvcadm --unstandby n1",
+            "converted the data of web to a newer format. If the older packages can still read that data, run: \
+             clusvcadm --unstandby n1",
             "n2",
         ),
-        (keeping, "Clients are served again", "n1"),
+        (keeping, "serve clients again", "n1"),
     ] {
         for unit in units.split(' ') {
             let fake = cluster(unit, |_, node| node == "n1");
@@ -122,7 +123,11 @@ fn service_leaves_a_node_that_its_update_has_broken() {
     let fake = cluster("nginx", |world, node| !world.deeds.contains(&format!("update {node}")));
     fake.world().node("n1").is_preferred = true;
     let said = failure(&fake, &Job::new(&fake, "task", update(&["n1", "n2"])));
-    assert_eq!(said, "web fails a client check on n1: status 500. Clients are served again, and n1 is in standby");
+    assert_eq!(
+        said,
+        "web fails a client check on n1: status 500. The services were moved back and serve clients again; n1 is \
+         in standby"
+    );
     assert_eq!(place(&fake), ("n2".into(), true));
     assert_eq!(fake.world().deeds, ["update n1"]);
 }

@@ -238,6 +238,9 @@ fn deletion_names_the_copies_of_the_node() {
         Vec::from_iter(lost_copies(&world.conf, &node.into()).iter().map(ToString::to_string))
     };
     assert_eq!(lost(with_database(), "n2"), ["The database db loses its instance on n2. The files stay on that node."]);
-    assert_eq!(lost(adopted(), "n2"), ["The folder shop loses its replica on n2. The files stay on that node."]);
+    assert_eq!(
+        lost(adopted(), "n2"),
+        ["The replicated folder shop loses its replica on n2. The files stay on that node."]
+    );
     assert!(lost(with_database(), "n3").is_empty());
 }

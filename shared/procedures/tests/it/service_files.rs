@@ -70,7 +70,7 @@ fn version_is_refused_together_with_the_end_of_copying() {
     let choice = FileChoice { paths: "None".into(), version: "1".into(), ..FileChoice::default() };
     let planned = fake.block_on(SyncFiles::plan(&fake, &ServiceName::parse("web"), &choice)).expect("no kill");
     let refusal = format!("{:?}", planned.expect_err("a refusal"));
-    assert!(refusal.contains("cannot restore a version"), "{refusal}");
+    assert!(refusal.contains("cannot restore an earlier version"), "{refusal}");
 }
 
 /// The task fails before one of its steps, and is retried after `meanwhile`. Returns whether it is then done.

@@ -183,7 +183,7 @@ impl Case<'_> {
             InjectedFault::WrongFencePassword => (format!("bmc-{spare}"), true),
             InjectedFault::StoppedRicci => (format!("ricci on {spare} is not responding"), true),
             InjectedFault::StoppedRgmanager => (format!("is not running on {spare}"), true),
-            InjectedFault::LostGateway => (format!("{spare} does not reach gateway"), true),
+            InjectedFault::LostGateway => (format!("{spare} cannot reach the connectivity target gateway"), true),
             InjectedFault::UnfencedOwner => (owner, false),
             InjectedFault::DeadWitness => ("Only 3 of 4 votes".into(), true),
         }

@@ -52,7 +52,11 @@ impl Shop<'_> {
         let (owner, since) = (self.owner()?, Instant::now());
         self.sh(owner, LOSE_DISK)?;
         self.shows(3 - owner, "drbdadm role shop", "Primary/")?;
-        self.shows(3 - owner, "clustat --problems", &format!("The disk of the folder shop has failed on node{owner}"))?;
+        self.shows(
+            3 - owner,
+            "clustat --problems",
+            &format!("The disk of the replicated folder shop has failed on node{owner}"),
+        )?;
         self.recover(customer, "lost disk", since)?;
         ensure!(self.owner()? != owner, "the service stayed on the node without a disk");
         Ok(())

@@ -241,7 +241,7 @@ fn service_ends_up_on_the_switch_port_that_reaches_the_gateway() {
     let before = server();
     lab.cut(standby, &[Nic::Ring0], CableFault::Silent).unwrap();
     // Until it has lost the gateway, the standby may hold the address where no client can see it.
-    shows(&site.cluster, standby, "journalctl -u rgmanager", "does not reach gateway");
+    shows(&site.cluster, standby, "journalctl -u rgmanager", "cannot reach the connectivity target gateway");
     wait_for("one holder", SOON, || (lab.holders(site.address) == [owner]).then_some(())).unwrap();
     site.serves(owner);
     site.reconnect(owner, lab::Lab::heal);

@@ -62,7 +62,7 @@ fn hidden_faults_raise_alarms_and_a_failing_node_gives_its_service_away() {
 
     sh(owner, START_PACEMAKER);
     let manager = raised(owner, "Pacemaker is running");
-    assert_eq!(raised(owner, "uses other quorum settings").kind, AlarmKind::CorosyncDiffers);
+    assert_eq!(raised(owner, "quorum settings that differ").kind, AlarmKind::CorosyncDiffers);
     // The successor of a member is not refused.
     let daemon = sh(owner, "pgrep -o -x rgmanager; systemctl reload rgmanager");
     let is_replaced = || {

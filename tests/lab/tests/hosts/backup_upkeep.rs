@@ -88,7 +88,7 @@ fn backup_with_a_damaged_page_is_reported_and_the_sound_one_is_kept_and_restored
     let file = db.local(primary, "select pg_relation_filepath('rows');")?;
     db.sh(primary, &format!("cd {DATA}; printf damaged | dd of={file} bs=1 seek=5000 conv=notrunc"))?;
     ensure!(ccs(&db, 1, "--runbackup db")?.contains("damaged pages"));
-    wait_problem(&db, 1, "The last backup of db has found damaged pages", true)?;
+    wait_problem(&db, 1, "The last backup of db found damaged pages in the database", true)?;
     age_backups(&db, Endpoint::Host(1))?;
     ccs(&db, 1, "--setbackup db keep=1d")?;
     ccs(&db, 1, "--runbackup db")?;

@@ -208,7 +208,7 @@ fn images_are_on_both_nodes_and_a_bad_update_is_not_undone_unasked() -> Result<(
         let survival = "clustat --survival";
         // ricci would bring them back.
         shop.sh(2, "systemctl stop ricci; docker image prune --all --force")?;
-        shop.shows(1, "clustat --problems", "node2 is missing an image of shop")?;
+        shop.shows(1, "clustat --problems", "node2 is missing a container image that shop needs")?;
         shop.shows(1, survival, "image")?;
         let web = shop.sh(1, "docker ps -q")?;
         ensure!(
@@ -309,15 +309,15 @@ fn commands_of_the_diagnosis_and_a_restore_repair_the_application() -> Result<()
 /// The name of the file, the rest of a service, what follows it, and a part of the answer.
 const FILES: &[(&str, &str, &str, &str)] = &[
     ("compose.yml", "", "", "Start the project"),
-    ("docker-compose.yaml", "network_mode: host", "", "gets no client check"),
+    ("docker-compose.yaml", "network_mode: host", "", "cannot set up a client check"),
     (
         "docker-compose.yml",
         "ports: ['10.77.0.80:81:80', '127.0.0.1:82:80']",
         "version: '3.8'",
-        "cannot reach that port at 10.77.0.80",
+        "cannot reach that port at the floating IP address 10.77.0.80",
     ),
     ("compose.yaml", "ports: ['10.77.0.1:81:80']", "", "only on 10.77.0.1, and that address does not move"),
-    ("compose.yaml", "volumes: ['/var/mail:/mail']", "", "can write to /var/mail, which is outside"),
+    ("compose.yaml", "volumes: ['/var/mail:/mail']", "", "can write to /var/mail. That path is outside"),
     ("compose.yaml", "volumes: ['../mail:/mail']", "", "enter local=/srv/mail"),
     ("compose.yaml", "volumes: ['/var/mail:/mail:ro']", "", "reads /var/mail"),
     ("compose.yaml", "volumes: ['.:/www']", "", "Add /srv/shop.cluster to your backups"),
@@ -334,7 +334,7 @@ const FILES: &[(&str, &str, &str, &str)] = &[
         "compose.yaml",
         "networks: [proxy]",
         "networks: {proxy: {external: true}}",
-        "node2 does not have the network proxy",
+        "node2 does not have the Docker network proxy",
     ),
     ("compose.yaml", "environment: ['A=${TOKEN}']", "", "variables that will be empty: TOKEN"),
     ("compose.yaml", "environment: ['A=${TOKEN:?set a token}']", "", "set a token"),

@@ -99,7 +99,7 @@ fn mariadb_option_files_that_differ_are_a_problem_until_the_servers_agree() -> R
     let restart = || db.sh(1, "ccs --restartdatabase db");
     sh(cluster, primary, OWN);
     restart()?;
-    shows(cluster, 1, TRY, "differ from the owner's in max_allowed_packet, sql_mode;");
+    shows(cluster, 1, TRY, "have different values for max_allowed_packet, sql_mode;");
     shows(cluster, 1, READY, &format!("a configuration difference on node{} causes a failure", 3 - primary));
     sh(cluster, 3 - primary, OWN);
     shows(cluster, 1, TRY, "run: ccs --restartdatabase db");

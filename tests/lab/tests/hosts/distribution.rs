@@ -150,7 +150,7 @@ fn old_copies_keep_their_data(db: &DatabaseCluster) -> Result<()> {
             db,
             1,
             &format!(
-                "clusvcadm -r {name} -m node2 2>&1 | grep 'node1 could not replicate from the newer database version'"
+                "clusvcadm -r {name} -m node2 2>&1 | grep 'newer database version from which node1 could not replicate'"
             ),
         )?;
     }

@@ -121,7 +121,7 @@ fn troubles_of_web(cluster: &Cluster) {
     shows(cluster, 1, "clustat --problems", "node2 cannot take over web");
     for request in ["-r web", "-r web -m node2", "--standby node1"] {
         let said = sh(cluster, 1, &format!("! clusvcadm {request} 2>&1"));
-        assert!(said.contains("web was not stopped") && said.contains("unknown directive"), "{said}");
+        assert!(said.contains("web was left running") && said.contains("unknown directive"), "{said}");
     }
     assert_eq!(sh(cluster, 1, "cat /run/nginx.pid"), server);
     sh(cluster, 1, "clusvcadm --accept-risk failover/service:web/node2 --reason \"it's Anna's test\"");

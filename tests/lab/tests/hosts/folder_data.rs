@@ -159,7 +159,7 @@ fn service_that_is_added_again_gets_its_folder_and_never_the_originals() -> Resu
     let hosts = folder.hosts();
     let said = delete_service(hosts)?;
     assert_eq!(hosts.sh(1, &format!("{CCS} {UNDO}; clusvcadm -e files -m node1 >&2; ls -A /srv/files"))?, "");
-    assert!(said.contains("stay in the folder files"), "{said}");
+    assert!(said.contains("stay in the replicated folder files"), "{said}");
     hosts.shows(1, "clustat --problems", "No service uses the files in the folder files")?;
     hosts.shows(1, &format!("{CCS} --lsstorage"), "unused folder: files")?;
     assert_eq!(hosts.sh(1, &format!("{CCS} {ADD} >&2; cat /srv/files/ledger"))?, "new\n");
@@ -282,7 +282,7 @@ fn folder_of_release_0_4_0_is_moved_and_its_failed_removal_continued() -> Result
         upgrade(folder)?;
         hosts.shows(1, "clustat", "every write is on two nodes")?;
         assert_eq!(hosts.sh(1, running)?, before, "the upgrade has restarted the service");
-        refused(hosts, &format!("{CCS} {UNDO}"), "stay in the folder files")?;
+        refused(hosts, &format!("{CCS} {UNDO}"), "stay in the replicated folder files")?;
         assert_eq!(
             hosts.sh(1, "clusvcadm -r files -m node2 >&2; ls -A /srv/files; cat /srv/files.original/ledger")?,
             "old\n"

@@ -35,7 +35,7 @@ fn revoked_manager_loses_its_connections_and_a_node_that_was_off() -> anyhow::Re
         sh(cluster, 1, "ccs -h node1 --revokemanager $(ccs -h node1 --lsmanagers | awk '/laptop/ {print $1}') 2>&1");
     for text in [
         "laptop is revoked on node1, node2.",
-        "node3 will revoke this manager as soon as",
+        "node3 will revoke the access of this luci or ccs as soon as",
         "the corosync authentication key",
         "passw",
     ] {

@@ -145,13 +145,23 @@ fn address_waits_for_the_own_one_stays_stopped_and_ends_a_fight() -> Result<()> 
     sh(cluster, 1, "clusvcadm -e web -m node1");
 
     sh(cluster, 1, &format!("clusvcadm -Z web; while {DELETE}; do sleep 0.3; done"));
-    shows(cluster, 2, "clustat --problems", "not put back, because another program has removed it more than 10 times");
+    shows(
+        cluster,
+        2,
+        "clustat --problems",
+        "not put back, because another program has removed the IP address more than 10 times",
+    );
     stays_away(cluster)?;
     sh(cluster, 1, "clusvcadm -U web");
     serves(cluster, 1, &[SERVICE_ADDRESS])?;
     cluster.wait_owner(1, "web", 1, SOON)?;
     sh(cluster, 1, DELETE);
-    shows(cluster, 1, "journalctl -u rgmanager", "was removed from this node, and another program has removed it");
+    shows(
+        cluster,
+        1,
+        "journalctl -u rgmanager",
+        "was removed from this node, and another program has removed the IP address",
+    );
     Ok(())
 }
 

@@ -142,7 +142,7 @@ fn result_of_fence_check_is_in_the_status_at_once() {
     // The command runs on the owner, and it is node2 that would fence.
     on_hypervisor(&fresh, "echo changed > password");
     fresh.refuses(1, "fence_check", "Testing node1 method 1: FAILED");
-    fresh.refuses(1, "clustat --ready", "Survives     : No: power does not answer node2, or rejects the login");
+    fresh.refuses(1, "clustat --ready", "Survives     : No: power does not answer node2, or rejected the login");
     fresh.refuses(1, "clustat --survival", "If node1 fails, web stays down");
     fresh.refuses(1, "clustat --diagnose", "fence_node -S");
     let problems = fresh.run(1, "clustat --problems").1;
@@ -159,7 +159,7 @@ fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
     let (fresh, login) = guests(2);
     let setup = |options: &str| fresh.setup(&format!("agent=fence_pve {login} {options}"));
     fresh.refuses(1, &setup("plug=101,102 pve_node_auto=1 ssl_insecure=0"), "set ssl_insecure=1");
-    fresh.refuses(1, &setup("ssl_insecure=1").replace(PASSWORD, "wrong"), "rejects the login");
+    fresh.refuses(1, &setup("ssl_insecure=1").replace(PASSWORD, "wrong"), "rejected the login");
     fresh.refuses(1, &setup("ssl_insecure=1"), "by their names: plug=101,102");
     fresh.refuses(1, &setup("ssl_insecure=1 plug=101,109"), "101 (node1, host1), 102 (node2, host2)");
     fresh.refuses(1, &setup("plug=101,102").replace(".13 ", ".13:8006 "), "a port as ipport=");
@@ -192,13 +192,13 @@ fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
         fresh.sh(1, &format!("ccs --getconf | sed '{script}' > /tmp/c && ccs -f /tmp/c --incversion && ccs -h node1 -f /tmp/c --setconf"))
     };
     edit(r#"s/ssl_insecure="1"/ssl_insecure="0"/; s/pve_node_auto="1"//"#);
-    fresh.shows(1, "clustat --problems", "fails with ssl_insecure turned off");
+    fresh.shows(1, "clustat --problems", "does not work while these options are turned off: ssl_insecure");
     edit(r#"s/ssl_insecure="0"/ssl_insecure="1"/"#);
     fresh.shows(1, "clustat --problems | grep -q ssl_insecure || echo solved", "solved");
 
     on_hypervisor(&fresh, "echo changed > password");
     fresh.lab.power_off(1).unwrap();
-    fresh.shows(2, "clustat --problems", "power at 10.78.0.13 does not answer, or rejects the login");
+    fresh.shows(2, "clustat --problems", "power at 10.78.0.13 does not answer, or rejected the login");
     on_hypervisor(&fresh, &format!("echo {PASSWORD} > password"));
     fresh.wait_served(|host| host == 2);
 }

@@ -191,7 +191,7 @@ fn copies_that_do_not_stop_are_reported_and_do_not_hold_a_reboot() {
     sh(&cluster, 1, "touch /run/stuck; ! clusvcadm -d all && ! clusvcadm -s all && test -e /run/all.on");
     shows(&cluster, 2, "clustat --problems", "all failed to stop on node1 and may still run there");
     drop(cluster.lab.sh(Endpoint::Host(1), "systemctl reboot"));
-    shows(&cluster, 2, "clustat --problems", "shut down, because warm does not stop there");
+    shows(&cluster, 2, "clustat --problems", "shut down, because warm fails to stop on that node");
     let has_booted = || cluster.lab.sh_ok(Endpoint::Host(1), "test ! -e /run/stuck").ok();
     wait_for("the reboot", SOON * 2, has_booted).unwrap();
 }

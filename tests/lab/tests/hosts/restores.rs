@@ -160,7 +160,7 @@ fn restore_after_the_loss_of_all_rosters_keeps_the_data_of_each_node() -> Result
     (1..=2).try_for_each(|host| db.sh(host, "systemctl stop rgmanager").map(drop))?;
     (1..=2).try_for_each(|host| db.sh(host, "rm -r /var/lib/cluster/databases").map(drop))?;
     (1..=2).try_for_each(|host| db.sh(host, "systemctl start --no-block rgmanager").map(drop))?;
-    wait_sh(&db, 1, "clustat --problems | grep 'record of which instance was the primary is lost'")?;
+    wait_sh(&db, 1, "clustat --problems | grep 'no longer has a record of which database instance'")?;
     ccs(&db, 1, &format!("--restoredatabase db {first}"))?;
     db.healthy()?;
     (1..=2).try_for_each(|host| db.sh(host, &format!("test -f {DATA}.before-restore/PG_VERSION")).map(drop))?;
@@ -237,7 +237,10 @@ fn damaged_backup_and_missing_wal_fail_the_test_but_not_the_restore() -> Result<
     let review = ccs(&db, 1, &format!("--restoredatabase db time={}000 --dry-run", end.0 / 1000))?;
     let advised = review.split_once("To include that commit, enter ").and_then(|(_, rest)| rest.split_once(" UTC"));
     let advised = advised.context("no advice on the last commit")?.0;
-    ensure!(ccs(&db, 1, "--restoredatabase db time=latest")?.contains("Commits after the gap will not be restored"));
+    ensure!(
+        ccs(&db, 1, "--restoredatabase db time=latest")?
+            .contains("Commits after the gap in the backup archive will not be restored")
+    );
     expect_rows(&db, &[1, 3])?;
     insert(&db, 7)?;
     ccs(&db, 1, &format!("--restoredatabase db time='{advised} UTC'"))?;
@@ -263,9 +266,9 @@ fn second_cluster_gets_the_settings_and_its_history_never_wins() -> Result<()> {
 
     let staging = boot(1, |lab| lab.share(folder.path(), FOLDER))?;
     let restore = format!("--restoredatabase db time=latest repository={FOLDER}");
-    refused(&staging, 1, &restore, "only reads the repository, add clone=yes")?;
+    refused(&staging, 1, &restore, "without writing to the backup repository, add clone=yes")?;
     live.sh(1, "clusvcadm -d db")?;
-    refused(&staging, 1, &restore, "run on it: ccs --rmbackup db")?;
+    refused(&staging, 1, &restore, "run on that cluster: ccs --rmbackup db")?;
     live.sh(1, "clusvcadm -e db")?;
     insert(&live, 1)?;
     archive(&live, 1)?;
@@ -290,7 +293,10 @@ fn second_cluster_gets_the_settings_and_its_history_never_wins() -> Result<()> {
     drop(staging);
     live.sh(1, "rm /usr/local/bin/pgbackrest")?;
     insert(&live, 3)?;
-    ensure!(ccs(&live, 1, &format!("--restoredatabase db {moment}"))?.contains("Another server has archived"));
+    ensure!(
+        ccs(&live, 1, &format!("--restoredatabase db {moment}"))?
+            .contains("Another PostgreSQL server has also archived")
+    );
     expect_rows(&live, &[1, 2])
 }
 
@@ -304,7 +310,7 @@ fn database_whose_wal_has_filled_all_disks_recovers_when_the_repository_is_back(
     db.sh(1, &format!("chmod 0 {FOLDER}"))?;
     insert(&db, 0)?;
     let mut files = vec![db.local(first, "select pg_walfile_name(pg_switch_wal());")?];
-    wait_problem(&db, 1, &format!("the disk of node{first} is full in about"), true)?;
+    wait_problem(&db, 1, &format!("the disk of node{first} will be full in about"), true)?;
     wait_problem(&db, 1, "Permission denied", true)?;
     let mut rows = std::collections::BTreeSet::from([0]);
     for (host, numbers) in [(first, 1..100), (3 - first, 100..200)] {
@@ -356,7 +362,7 @@ fn period_ends_at_the_last_commit_before_a_hole_as_soon_as_a_test_has_found_it()
     expect_rows(&db, &[1, 2])?;
     let said = ccs(&db, 1, &format!("--restoredatabase db {until}"))?;
     ensure!(
-        said.contains("a fraction of a second before the last commit") && !said.contains("no commit after that time"),
+        said.contains("a fraction of a second later than the time") && !said.contains("no commit after that time"),
         "{said}"
     );
     expect_rows(&db, &[1])?;

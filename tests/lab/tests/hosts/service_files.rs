@@ -141,7 +141,7 @@ fn edits_elsewhere(cluster: &Cluster) {
     // The new owner lacks a file that names a node.
     sh(cluster, 2, "echo 'allow 10.77.0.12;' >/etc/nginx/conf.d/own.conf; clusvcadm -r web -m node1");
     serves(cluster, 1, "standby");
-    follow_advice(cluster, "web on node1 differ from those on node2 in files that are not copied");
+    follow_advice(cluster, "a node name or address. Their settings differ between node1 and node2");
     sh(cluster, 1, "grep allow /etc/nginx/conf.d/own.conf");
 
     [2, 1].into_iter().for_each(|host| drop(sh(cluster, host, &site("ansible"))));
@@ -190,7 +190,7 @@ fn review_of_a_version_names_its_files_and_no_standby_takes_half_of_one() {
     sh(cluster, 1, &add_web("files=proposed files_from=node1"));
     let restore = "ccs -h node1 --syncfiles web version=$(ccs -h node1 --lsfiles web | grep -o '^0-[0-9a-f]*')";
     let told = sh(cluster, 1, restore);
-    assert!(told.contains(&format!("later changes to {SITE}")), "{told}");
+    assert!(told.contains(&format!("Undo the changes made to {SITE}")), "{told}");
     sh(cluster, 1, "systemctl reload nginx");
     serves(cluster, 1, "stale");
 
@@ -218,7 +218,7 @@ fn late_node_catches_up_and_all_standbys_wait_for_a_file_that_names_one() {
     sh(cluster, 2, &format!("! clustat --problems | grep also= && rm {own}"));
 
     sh(cluster, 1, &format!("echo 'server {{ listen 81; allow 10.77.0.12; return 200 new; }}' >{new}"));
-    shows(cluster, 1, PROBLEMS, "web on node3 differ from those on node1 in files that are not copied");
+    shows(cluster, 1, PROBLEMS, "a node name or address. Their settings differ between node3 and node1");
     sh(cluster, 1, &format!("rm {SITE}; clusvcadm -r web -m node3; systemctl stop rgmanager corosync"));
     serves(cluster, 3, "first");
     shows(cluster, 3, PROBLEMS, "version=");
@@ -361,7 +361,7 @@ fn restless_file(cluster: &Cluster) {
     );
     sh(cluster, 1, &site("beside"));
     arrives(cluster, &format!("cat {SITE}"), "beside");
-    follow_advice(cluster, "not copied, because they change constantly on node1: /etc/nginx/status");
+    follow_advice(cluster, "failover nodes, because they change constantly on node1: /etc/nginx/status");
 }
 
 fn edit_behind_a_link(cluster: &Cluster) {

@@ -162,7 +162,7 @@ fn advice_after_a_fallback_does_not_undo_a_correction() {
     shows(cluster, 1, "clustat --problems", "with the changes to /etc/shop/main.json, /etc/shop/notes, so");
     serves(cluster, "hello");
     sh(cluster, 1, &edit("new"));
-    shows(cluster, 1, PROBLEMS, "your changes to /etc/shop/notes are still missing");
+    shows(cluster, 1, PROBLEMS, "Your changes to /etc/shop/notes have not been applied again");
     let problems = sh(cluster, 1, "clustat --problems; true");
     assert!(!problems.contains("version=") && !problems.contains("did not start"), "{problems}");
 }

@@ -92,7 +92,7 @@ fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
     let take_over = format!("ccs -h node1 -p {PASSWORD} --take-over pacemaker");
     site.unnoticed("node2", || {
         site.run(1, "pcs resource create mon ocf:pacemaker:ClusterMon --wait=60");
-        site.refusal(&take_over, "mon is running, but is not translated");
+        site.refusal(&take_over, "mon is running, but could not be imported");
         site.run(1, "pcs resource delete mon; crm_resource --wait");
         site.run(1, "ccs --import-pacemaker /var/lib/pacemaker/cib/cib.xml /etc/corosync/corosync.conf -f new.conf");
         site.run(

@@ -163,7 +163,7 @@ fn maintenance_that_fails_on_the_standby_brings_the_service_back() {
         shows(cluster, 2, "clustat --problems --try", found);
         shows(cluster, 2, &format!("{maintain} --dry-run"), warning);
         let done = cluster.lab.exec_within(2 * SOON, Endpoint::Host(2), &["sh", "-c", maintain]).unwrap();
-        let has_all = [warning, cause, "Clients are served again"].iter().all(|words| done.stdout.contains(words));
+        let has_all = [warning, cause, "serve clients again"].iter().all(|words| done.stdout.contains(words));
         assert!(!done.ok() && has_all, "{done:?}");
         assert!(sh(cluster, 2, &format!("curl -sf --max-time 9 {SERVICE_ADDRESS}")).contains("node1"));
         sh(cluster, 1, "test -e /run/not-rebooted");

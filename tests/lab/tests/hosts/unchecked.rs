@@ -170,7 +170,7 @@ const OF_AGENTS: [Case; 5] = [
         "! try && says site 'No: bmc-node1 does not answer'",
         "cp -p /root/bmc /etc/cluster/secrets; fence_node -S node1",
     ),
-    ("slow owner", &[1], "touch /opt/hang", "try; says deep 'Not checked .* that the owner uses'", ""),
+    ("slow owner", &[1], "touch /opt/hang", "try; says deep 'Not checked .* that the service uses on its owner'", ""),
 ];
 
 fn judge(cluster: &Cluster, cases: &[Case]) {

@@ -348,7 +348,7 @@ fn connections_shared_parts_and_starts_by_hand_have_one_owner() {
     let add =
         "HOME=/root ccs -h node1 -p westos --addfromtemplate cache template=systemd unit=redis address=10.77.0.90/24";
     let review = said(cluster, 1, add);
-    assert!(review.contains("listens only on some addresses"), "{review}");
+    assert!(review.contains("listens only on specific IP addresses"), "{review}");
     assert_eq!(sh(cluster, 1, "redis-cli get kept").trim(), "1");
 }
 

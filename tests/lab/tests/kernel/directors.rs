@@ -108,7 +108,7 @@ fn wait_owner(lab: &Lab, host: usize) {
 }
 
 fn wait_problem(lab: &Lab, is_wanted: bool) {
-    let text = "The load balancer on node2 has no real server for 192.168.1.200:80";
+    let text = "The load balancer on node2 has no real server (back end) available for 192.168.1.200:80";
     let agrees =
         || (lab.sh(Endpoint::Host(1), "clustat --problems").ok()?.stdout.contains(text) == is_wanted).then_some(());
     wait_for("the problem to begin or end", SOON, agrees).unwrap_or_else(|error| panic!("{error:#}\n{}", told(lab)));

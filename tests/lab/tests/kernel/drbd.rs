@@ -83,7 +83,12 @@ fn resolve_split_brain(cluster: &Cluster) {
     let is_detected = |node| cluster.lab.sh_ok(node, "dmesg | grep 'Split-Brain detected'").ok();
     wait_for("the split brain", SOON, || is_detected(NODE1).or_else(|| is_detected(NODE2))).unwrap();
     let listed = ccs(cluster, 1, "--lsstorage");
-    assert!(listed.contains("drbd: r0, secondary. Disconnected, usually after a split brain."), "{listed}");
+    assert!(
+        listed.contains(
+            "drbd: r0, secondary. DRBD is disconnected from the other node, which usually follows a split brain."
+        ),
+        "{listed}"
+    );
     ccs(cluster, 1, "--resolvedrbd r0 discard=node1 confirm=node1");
     wait_disks(cluster, 1, "UpToDate/UpToDate");
     assert_eq!(with_data(1, "ls /mnt"), "by-node2\nlost+found\n");

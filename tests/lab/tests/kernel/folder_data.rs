@@ -81,7 +81,10 @@ fn folder_of_release_0_4_0_is_moved_grown_and_freed_only_after_a_copy() {
 
     let earlier = cluster.lab.folder().join("earlier.conf");
     std::fs::write(&earlier, cluster.options.conf(50)).unwrap();
-    refused(&try_ccs(cluster, 1, &format!("-f {} --setconf", earlier.display())), "stay in the folder files");
+    refused(
+        &try_ccs(cluster, 1, &format!("-f {} --setconf", earlier.display())),
+        "stay in the replicated folder files",
+    );
 
     sh(cluster, 1, "systemd-run sh -c 'sleep 900 | script -qc \"cd /srv/files; exec bash -i\" /dev/null'");
     wait_sh(cluster, 1, "readlink /proc/[0-9]*/cwd | grep -x /srv/files");
@@ -103,7 +106,7 @@ fn folder_of_release_0_4_0_is_moved_grown_and_freed_only_after_a_copy() {
     let retry = refused(&try_ccs(cluster, 1, "--rmfolder files"), "No space left");
     sh(cluster, 1, "rm /srv/ballast");
     let deleted = try_ccs(cluster, 1, "--rmservice files");
-    assert!(deleted.ok() && deleted.stderr.contains("stay in the folder files"), "{deleted:?}");
+    assert!(deleted.ok() && deleted.stderr.contains("stay in the replicated folder files"), "{deleted:?}");
     refused(&try_ccs(cluster, 1, &retry), "has no verified copy");
 
     let on_primary =

@@ -66,7 +66,7 @@ fn folder_takes_the_files_grows_survives_boots_and_leaves_the_files() {
 
     // The standby loses its disk. Nothing stops for a move that cannot work.
     sh(&cluster, 1, "drbdadm detach --force files");
-    wait_sh(&cluster, 2, "clustat --problems | grep 'The disk of the folder files has failed on node1'");
+    wait_sh(&cluster, 2, "clustat --problems | grep 'The disk of the replicated folder files has failed on node1'");
     assert!(sh(&cluster, 2, "clustat").contains("ew writes are only on node2"));
     sh(&cluster, 2, "if clusvcadm -r files -m node1; then exit 1; fi; echo two >/srv/files/big; sync");
     assert_eq!(sh(&cluster, 2, "findmnt -no ID /srv/files"), mounted);
@@ -101,7 +101,7 @@ fn folder_of_a_template_is_repaired_as_advised_and_survives_a_rolling_reboot() {
     assert_eq!(page(), "node1\n");
 
     for (damage, problem) in [
-        ("drbdadm disconnect web", "is disconnected on node1"),
+        ("drbdadm disconnect web", "on node1 is disconnected from its other replica"),
         ("systemctl stop drbd@web", "does not replicate the folder web on node1"),
         ("drbdadm detach --force web", "has failed on node1"),
     ] {

@@ -69,7 +69,7 @@ fn second_disk_of_btrfs_is_not_erased(cluster: &Cluster) {
 /// Returns the ID of the second disk, which has a partition.
 fn volume_moves_to_multipath(cluster: &Cluster) -> String {
     ccs(cluster, 1, &log_in(3260));
-    assert_refused(cluster, &log_in(3261), "needs multipath. Start multipath on node1 with: systemctl enable --now");
+    assert_refused(cluster, &log_in(3261), "requires multipath. Start multipath on node1 with: systemctl enable --now");
     let [id, spare] = [1, 2].map(|number| sh(cluster, 1, &format!("lsblk -dn -o WWN {}", lun(number))));
     sh(cluster, 1, &format!("echo , | sfdisk -q {0}; udevadm settle; mkfs.ext4 -q {0}-part1", lun(2)));
     ccs(cluster, 1, &format!("--addvolume {} group=db mountpoint=/srv/db service=db", id.trim()));
@@ -81,7 +81,7 @@ fn volume_moves_to_multipath(cluster: &Cluster) -> String {
     assert_eq!(logins(cluster), "1 1\n");
     sh(cluster, 1, "clusvcadm -d db");
     let done = ccs(cluster, 1, &log_in(3261));
-    assert!(done.contains("but multipath queues I/O"), "{done}");
+    assert!(done.contains("but multipath will queue I/O"), "{done}");
     assert_eq!(logins(cluster), "2 2\n");
     assert_eq!(sh(cluster, 1, "multipath -ll | grep -c 'active.*running'"), "4\n");
     let volumes = sh(cluster, 1, "clusvcadm -e db >&2; cat /srv/db/file; pvs --noheadings -o pv_name");

@@ -234,8 +234,8 @@ fn loss_of_a_host_needs_watchdogs_and_guests_on_separate_hosts() {
     assert_eq!(found(guests, &["a", "b", "c"]), "");
     assert_eq!(
         found(guests, &["a", "b", "b"]),
-        "If the host of n2, n3 fails, web stays down. The remaining nodes have no quorum. Move these guests to separate \
-         hosts."
+        "If the host of n2, n3 fails, web stays down. The remaining nodes have no quorum. Move the virtual \
+         machines of these nodes to separate hosts."
     );
     let without_watchdogs = guests.replace(r#"<method name="watchdog"><device name="watchdog"/></method>"#, "");
     for text in [without_watchdogs, guests.replace("fence_pve", "fence_vmware_rest")] {
@@ -445,7 +445,8 @@ fn database_whose_commits_would_wait_does_not_survive() {
     let waits = |id| {
         format!(
             "If n{id} fails, db stays down. Database commits must be confirmed by a replica, but no replica would \
-             be left. Give the database another replica, or let the primary continue alone with `mode=sync`."
+             be left. Add another replica to the database, or set `mode=sync` so that the primary keeps accepting \
+             writes when no replica is available."
         )
     };
     assert_eq!(points(2, "strict"), [1, 2].map(waits));
@@ -499,10 +500,10 @@ fn failure_of_a_service_is_predicted_by_its_recovery_policy() {
     let shared =
         "<resources><script name='app' file='/app'/></resources><service name='other'><script ref='app'/></service>";
     for (inside, attributes, more, why) in [
-        (tree, "autostart='0'", "", "is not running"),
+        (tree, "autostart='0'", "", "is either not running"),
         ("", "", "", "has no resource"),
         ("<script ref='app'/>", "", shared, "other also uses"),
-        ("<script name='app' file='/app' __independent_subtree='1'/>", "", "", "repaired locally"),
+        ("<script name='app' file='/app' __independent_subtree='1'/>", "", "", "handled separately"),
         ("<script name='app' file='/app' __max_failures='2' __failure_expire_time='60'/>", "", "", "be tolerated"),
     ] {
         let refusal = predict(&start(inside, attributes, more)).refused;

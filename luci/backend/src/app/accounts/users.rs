@@ -108,8 +108,8 @@ impl App {
             // The account would not be limited, although its page says so.
             if roles.everywhere.max(roles.clusters.get(name).copied()) >= Some(Role::Operator) {
                 let text = sentence!(
-                    "tags cannot limit this account, because its role already lets it operate all services of \
-                         {name}; change its role to viewer first",
+                    "this account cannot be limited to tagged services, because its role already lets it \
+                         operate all services of {name}; change its role to viewer first",
                     name
                 );
                 return Err(AppError::field(field, text));
@@ -225,7 +225,10 @@ impl App {
         }
         let id = cluster.as_ref().map(|cluster| cluster.id);
         if !who.access.may_hand_on(role, id) {
-            return Err(AppError::field("token-role", "a token cannot create a token with more rights than its own"));
+            return Err(AppError::field(
+                "token-role",
+                "the new API token cannot have more rights than the token that you are using to create it",
+            ));
         }
         let secret = format!("{TOKEN_START}{}", tokens::random());
         let token_hash = tokens::hash(&secret);

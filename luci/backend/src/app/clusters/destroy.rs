@@ -26,7 +26,8 @@ impl App {
                 || snapshot.nodes.get(&node.name).is_some_and(|seen| seen.silent_since.is_some())
             {
                 let text = sentence!(
-                    "luci cannot reach {node}; start or pair it, or delete it from the cluster first",
+                    "luci cannot reach {node}; first start the node, pair it with luci, or delete it from the \
+                         cluster",
                     node = node.name
                 );
                 return Err(AppError::Conflict(text.into()));
@@ -36,7 +37,9 @@ impl App {
         let input = Input::DestroyCluster { name: name.clone(), nodes };
         let must_wait_in_line = self.admit(cluster, &input.clone().plan(&[])).await?;
         if must_wait_in_line {
-            return Err(AppError::Conflict("another task of this cluster has not finished; see Tasks".into()));
+            return Err(AppError::Conflict(
+                "another task is still unfinished on this cluster; see the Tasks page".into(),
+            ));
         }
         self.audit(who, Some(name), "destroy-cluster", name, "", "begun").await?;
         self.begin(who, Some(cluster.id), input, Vec::new()).await

@@ -98,8 +98,11 @@ impl App {
         let plain = |text: &str| text.trim().replace(':', "").to_lowercase();
         let fingerprint = plain(fingerprint);
         if fingerprint != plain(&self.source_fingerprint(source).await?) {
-            let text =
-                sentence!("{host} has a different fingerprint; check it on the node with: ricci fingerprint", host);
+            let text = sentence!(
+                "the certificate fingerprint of {host} does not match the one you gave; check it on the node \
+                     with: ricci fingerprint",
+                host
+            );
             return Err(AppError::field("fingerprint", text));
         }
         let action = if format == Format::Heartbeat { "read-heartbeat" } else { "read-pacemaker" };

@@ -44,9 +44,11 @@ pub fn is_available_here() -> bool {
 
 async fn issue(cluster: &str) -> Result<WitnessCertificate, Text> {
     if !is_available_here() {
-        return Err("this machine is not a witness. Install the package cluster-witness here, or paste a certificate \
-                    from another machine"
-            .into());
+        return Err(
+            "the luci host is not set up as a witness. Install the package cluster-witness on it, or paste the \
+             certificate from a witness on another machine"
+                .into(),
+        );
     }
     let exchange = async {
         let mut stream = UnixStream::connect(SOCKET).await?;
@@ -62,7 +64,11 @@ async fn issue(cluster: &str) -> Result<WitnessCertificate, Text> {
         Ok(Err(error)) => error.to_string(),
         Err(_) => "timeout".to_owned(),
     };
-    Err(sentence!("cannot get a certificate from this machine ({why}). Run as root: cluster-witness setup", why).into())
+    Err(sentence!(
+        "cannot get a certificate from the witness on the luci host ({why}). Run as root: cluster-witness setup",
+        why
+    )
+    .into())
 }
 
 /// Connecting a UDP socket sends nothing, but selects the source address.

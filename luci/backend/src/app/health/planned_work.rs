@@ -98,7 +98,10 @@ fn of_maintenance(step: &Step, steps: &[Step], node: &NodeName) -> Option<(Text,
     let done = turns.iter().position(|turn| turn[0].node == step.node)?;
     let took_ms = |turn: &&[Step]| Some(turn.last()?.ended_at? - turn.first()?.started_at?);
     let next = match turns[..done].last().and_then(took_ms) {
-        Some(ms) => sentence!("luci continues by itself. The previous node took {time}.", time = clock::duration(ms)),
+        Some(ms) => sentence!(
+            "luci continues by itself. Maintenance of the previous node took {time}.",
+            time = clock::duration(ms)
+        ),
         None => sentence!("luci continues by itself."),
     };
     let activity = sentence!("{activity} ({turn} of {turns})", activity, turn = done + 1, turns = turns.len());

@@ -148,7 +148,9 @@ impl App {
         let kind = self.problem(cluster, key).await?.kind;
         if !kind.can_be_accepted() {
             return Err(AppError::Conflict(
-                "this problem is an actual failure; only a risk can be marked as accepted".into(),
+                "you cannot mark this problem as an accepted risk, because it is a failure that has already \
+                     happened"
+                    .into(),
             ));
         }
         let reason = reason.trim();

@@ -192,7 +192,11 @@ fn shift(tree: &mut Vec<ResourceSpec>, place: &[usize], to: Direction) -> Result
             let moved = list.remove(index);
             list[index - 1].children.push(moved);
         }
-        Direction::In => return Err(nowhere("there is no resource above that could be its parent")),
+        Direction::In => {
+            return Err(nowhere(
+                "cannot make this resource a child, because no resource is listed above it at the same level",
+            ));
+        }
         Direction::Out => {
             let above = &place[..place.len() - 1];
             if above.is_empty() {

@@ -83,7 +83,11 @@ pub fn copy(document: &Document, service: &ServiceName, to: &str, values: &CopyV
         if uses(&before).iter().any(|thing| thing.is_for_one_node() && now.contains(thing)) {
             let resource = identity(spec);
             let service = service.bare();
-            let text = sentence!("{resource} belongs to {service}; enter another address or disk", resource, service);
+            let text = sentence!(
+                "{resource} is already used by {service}; enter a different address or disk for the copy",
+                resource,
+                service
+            );
             return Err(AppError::field(format!("resource-{place}"), text));
         }
         if spec.reference.is_some() && own.attributes == before.attributes {

@@ -40,7 +40,11 @@ fn password_needed(user: &str) -> Finding {
         node: None,
         severity: Severity::Error,
         text: sentence!("The password of the CHAP user {user} is missing", user).into(),
-        remedy: sentence!("Enter the password, or leave the user empty if the target requires none.").into(),
+        remedy: sentence!(
+            "Enter the CHAP password. If the iSCSI target does not require authentication, leave the CHAP user \
+             empty instead."
+        )
+        .into(),
     }
 }
 

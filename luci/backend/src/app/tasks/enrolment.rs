@@ -71,7 +71,7 @@ async fn pair(app: &App, task: &Task, node: &Node) -> Result<Text, AppError> {
     }
     if task.cluster_id.is_some() && report.other_cluster.is_some() {
         return Ok(sentence!(
-            "paired with {hostname}. The default configuration of its corosync package will be replaced",
+            "paired with {hostname}. The default corosync configuration on that node will be replaced",
             hostname = report.hostname
         )
         .into());

@@ -160,7 +160,9 @@ impl App {
                         && matches!(input(task), Ok(Input::Procedure { plan: other }) if is_same(&other)))
         };
         if self.repo.open_tasks().await?.iter().any(|task| task.cluster_id == Some(cluster.id) && is_duplicate(task)) {
-            return Err(AppError::Conflict("another task of this cluster has not finished; see Tasks".into()));
+            return Err(AppError::Conflict(
+                "another task is still unfinished on this cluster; see the Tasks page".into(),
+            ));
         }
         Ok(())
     }
@@ -256,7 +258,11 @@ impl App {
         if corrections.is_empty() {
             return Ok(());
         }
-        let too_late = || AppError::Conflict("this node can no longer be changed; reload the page".into());
+        let too_late = || {
+            AppError::Conflict(
+                "the details of this node can no longer be corrected in this task; reload the page".into(),
+            )
+        };
         let task = self.own_task(id).await?;
         let steps = self.repo.steps(id).await?;
         if !corrections.iter().all(|(row, _)| steps.iter().any(|step| step.node == *row && is_correctable(&task, step)))

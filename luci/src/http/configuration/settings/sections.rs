@@ -63,9 +63,9 @@ pub(super) fn qdevice(document: &Document, values: &Attributes) -> SectionForm {
     let form = SectionForm::new(
         "qdevice",
         "Quorum device",
-        "A host outside the cluster that runs corosync-qnetd adds votes to one side if the cluster splits. It \
-            replaces the quorum disk. Every node needs corosync-qdevice, which starts together with the cluster \
-            software: after you add the device, restart the cluster software on each node, one at a time.",
+        "A quorum device is a host outside the cluster that runs corosync-qnetd and casts the deciding vote \
+             if the cluster splits; it replaces the quorum disk. Every node needs corosync-qdevice, and after you \
+             add the device you must restart the cluster software on each node, one at a time, to start it.",
         vec![Group::new("", "", QDEVICE, values)],
     );
     SectionForm { programs: Some(programs), removable: !document.select("/cluster/qdevice").is_empty(), ..form }

@@ -342,7 +342,7 @@ async fn correct_node(user: &mut User) {
     user.fill("#name", "beta").await;
     user.fill("#node-0-name", &format!("ndoe5{TAB}127.0.0.1{TAB}{wrong}{TAB}{TAB}{PASSWORD}")).await;
     user.click(&["@submit-create"]).await;
-    user.sees("@task-failed", "correct the name").await;
+    user.sees("@task-failed", "name or address before you retry").await;
     assert_complete(&user.window, "everyday-wrong-node").await;
     user.fill("#node-0-name", &format!("node5{TAB}{TAB}{port}")).await;
     user.click(&["@retry", "@confirm-pairing"]).await;

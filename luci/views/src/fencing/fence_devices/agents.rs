@@ -49,7 +49,8 @@ pub(super) const FENCE_FIELDS: &[FieldDefinition] = &[
     (
         "delay",
         "Delay before fencing (seconds)",
-        "In a two-node cluster, set a delay on the device of the node that should survive.",
+        "In a two-node cluster, set a delay on the fence device of the node that should survive if both nodes \
+             try to fence each other.",
         "",
         Widget::Number,
     ),

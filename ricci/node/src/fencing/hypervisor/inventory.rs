@@ -139,7 +139,8 @@ impl Api {
         match answer.map_err(|error| self.failure(&error))?.map_err(|error| self.failure(&error))? {
             (200..300, _, body) => serde_json::from_slice(&body).map_err(|error| self.failure(&error)),
             (401, ..) => Err(sentence!(
-                "{address} rejects the login; check the password, and the part of the user name after @",
+                "{address} rejected the login; check the password and the realm (the part of the user name \
+                     after @)",
                 address
             )),
             (_, status, _) => Err(self.failure(&format!("HTTP {status}"))),

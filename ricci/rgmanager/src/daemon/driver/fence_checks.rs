@@ -234,11 +234,15 @@ impl Driver {
             let device = watched.method.device_list();
             let node = self.name_of(watched.node);
             let switches = switches.join(", ");
-            let cause =
-                sentence!("Fence device {device} of {node} fails with {switches} turned off", device, node, switches);
+            let cause = sentence!(
+                "Fence device {device} of {node} does not work while these options are turned off: {switches}",
+                device,
+                node,
+                switches
+            );
             let remedy = sentence!(
-                "Earlier releases turned these options on even if they were set to off. Set each option that the \
-                 device needs to 1."
+                "Earlier releases turned these fence device options on even if they were set to off. If the \
+                     device needs one of them, set that option to 1."
             )
             .with_command(sentence!("Then run:"), format!("fence_node -S -v {node}"));
             (!switches.is_empty()).then(|| Alarm::new(AlarmKind::Other, cause, remedy, self.clock.now()))

@@ -191,7 +191,8 @@ impl Driver {
             };
             let why = nodes.iter().map(fault).collect::<Option<Vec<_>>>()?.into_iter().next()?;
             let text = sentence!(
-                "{name} was not stopped, because {why}. Remove the cause, or disable the service first: clusvcadm -d {word}",
+                "{name} was left running where it is, because {why}. Fix that problem, or disable the service \
+                     first: clusvcadm -d {word}",
                 name = service.name.bare(),
                 why,
                 word = shell_word(&service.name)

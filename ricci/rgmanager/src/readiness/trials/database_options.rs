@@ -41,7 +41,8 @@ impl Trial {
                 name
             ),
             (names, _) => sentence!(
-                "the option files of MariaDB differ from the owner's in {options}; make them equal, or use: ccs --setparameter {name}",
+                "the MariaDB option files on this node and on the owner node have different values for \
+                     {options}; make them identical, or set the values with: ccs --setparameter {name}",
                 options = list(names),
                 name
             ),

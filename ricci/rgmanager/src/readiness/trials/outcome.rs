@@ -190,8 +190,8 @@ impl TrialOutcome {
         }
         if owner.is_none() {
             let text = sentence!(
-                "the ports and files that the service uses on its owner node, because the readiness checks of \
-                     that node have no result"
+                "the ports and files that the service uses on the node where it runs, because that node has \
+                     not reported the results of its readiness checks"
             );
             all.push(TrialCheck::skipped(CheckCode::Input, text));
         }

@@ -65,7 +65,7 @@ impl Step<'_> {
                 return self.skip_configuration(name, sentence!("the program for its test is not installed"));
             }
             Ok(tested) if tested.code == TOO_SLOW && test.is_strict => {
-                return self.skip_configuration(name, sentence!("its test takes too long"));
+                return self.skip_configuration(name, sentence!("its configuration test takes too long"));
             }
             Ok(tested) => tested,
             Err(error) if self.holds_edit_back(&error) => {

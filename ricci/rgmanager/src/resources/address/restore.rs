@@ -95,7 +95,7 @@ impl WatchedAddress {
         let link = &self.link;
         let failure = match found {
             _ if self.has_given_up => Some(sentence!(
-                "another program has removed it more than {count} times in a minute",
+                "another program has removed the IP address more than {count} times in a minute",
                 count = REPEATS_MAX
             )),
             None => Some(sentence!("the interface {link} is down", link)),
@@ -109,7 +109,7 @@ impl WatchedAddress {
                     self.absence = None;
                     return Some(found);
                 }
-                Err(error) => Some(sentence!("the kernel rejects it: {error}", error = error.to_string())),
+                Err(error) => Some(sentence!("the kernel rejects the IP address: {error}", error = error.to_string())),
             },
         };
         self.note_absence(failure);

@@ -89,7 +89,8 @@ impl Agent {
             (MonitorResult::Promoted, finished) if was_foreign && is_foreign(self.context.view()) => with_failure(
                 finished,
                 OCF_ERR_GENERIC,
-                "the instance is a primary, but this node does not own the service",
+                "the instance on this node is a primary, although the cluster has not assigned the service to \
+                     this node",
             ),
             (MonitorResult::Promoted | MonitorResult::Unpromoted, finished) => with_code(finished, OCF_SUCCESS),
             (MonitorResult::Stopped | MonitorResult::Failed, finished) => finished,

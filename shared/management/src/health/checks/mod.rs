@@ -235,7 +235,7 @@ fn check_device(DeviceQuery { node, place, device, answer }: &DeviceQuery) -> Op
         DeviceAnswer::Status => None,
         DeviceAnswer::Failed { by, said } if said.is_empty() => Some(tell(
             Severity::Error,
-            sentence!("Fence device {device} of {node} does not respond to {by}", device, node, by),
+            sentence!("Fence device {device} of {node} does not respond to queries from {by}", device, node, by),
             remedy(),
         )),
         DeviceAnswer::Failed { by, said } => Some(tell(
@@ -276,7 +276,10 @@ fn check_versions(facts: &Facts) -> Vec<Finding> {
             Err(why) => findings.push(unknown(Check::Versions, &node.name, why)),
             Ok(_) if !node.has_agents => findings.push(about(Check::Versions, &node.name, "")(
                 Severity::Unknown,
-                sentence!("luci does not have the list of agents of {node} yet", node = node.name),
+                sentence!(
+                    "luci has not yet received the list of agents that are installed on {node}",
+                    node = node.name
+                ),
                 sentence!("Check again in a minute."),
             )),
             Ok(_) => {}
@@ -354,7 +357,7 @@ fn check_disk(node: &NodeName, disk: &FileSystem) -> Option<Finding> {
         return Some(tell(
             Severity::Error,
             sentence!("{paths} on {node} is read-only", paths, node),
-            sentence!("Look for disk errors, then mount it with write access.")
+            sentence!("Look for disk errors, then remount the file system read-write.")
                 .with_command(sentence!("Run on {host}:", host = node), "journalctl -k"),
         ));
     }
@@ -570,7 +573,7 @@ mod tests {
             (
                 |facts| facts.devices[0].answer = DeviceAnswer::Failed { by: "n2".into(), said: String::new() },
                 Error,
-                "Fence device apc of n1 does not respond to n2",
+                "Fence device apc of n1 does not respond to queries from n2",
             ),
             (
                 |facts| facts.devices[0].answer = DeviceAnswer::NotAsked(sentence!("no other node responds").into()),
@@ -592,7 +595,11 @@ mod tests {
                 Unknown,
                 "The version of rgmanager on n3 is unknown",
             ),
-            (|facts| facts.nodes[0].has_agents = false, Unknown, "luci does not have the list of agents of n1 yet"),
+            (
+                |facts| facts.nodes[0].has_agents = false,
+                Unknown,
+                "luci has not yet received the list of agents that are installed on n1",
+            ),
             (
                 |facts| facts.nodes[0].health.as_mut().unwrap().1.ahead_ms = 1_100,
                 Warning,

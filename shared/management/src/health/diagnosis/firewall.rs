@@ -104,7 +104,8 @@ pub(super) fn with_client_ports(
     let firewall = cluster.known.iter().find(|(name, _)| name == node).and_then(|(_, facts)| facts.firewall.as_ref());
     let Some(firewall) = firewall.filter(|_| !ranges.is_empty()) else { return cause };
     let advice = sentence!(
-        "{node} has a firewall, and every node that may run the service must let its clients in. Run on {node}:",
+        "{node} has a firewall. Every node that can run the service must allow connections from its clients, \
+             so run on {node}:",
         node
     );
     cause.run_on(node, open_command(firewall, &ranges)).advise(advice)

@@ -72,7 +72,7 @@ pub fn waiting(local: &NodeName, absent: &[&NodeName], votes: u32) -> Cause {
     let nodes = list(absent.iter().copied());
     let advice = match absent {
         [node] => sentence!("If {node} is off, run on {local}:", node, local),
-        _ => sentence!("If they are all off, run on {local}:", local),
+        _ => sentence!("If all of the missing nodes are powered off, run on {local}:", local),
     };
     let cause = Cause::new("waiting-for-nodes", sentence!("Waiting for {nodes}.", nodes));
     cause.run_on(local, format!("cman_tool expected -e {}", votes.max(1))).advise(advice)
@@ -126,7 +126,10 @@ fn filtered(cluster: &Cluster<'_>, node: &NodeName) -> Cause {
         return opening(Cause::of_node(LINK_BLOCKED, node, problem), local, firewall, outline.port.into());
     }
     let cause = Cause::of_node("node-filtered", node, problem).run_on(node, "clustat --diagnose".to_owned());
-    cause.advise(sentence!("Its firewall may block them. To find out, run on {node}:", node))
+    cause.advise(sentence!(
+        "The firewall of the node may be blocking corosync and ricci. To find out, run on {node}:",
+        node
+    ))
 }
 
 fn opening(cause: Cause, node: &NodeName, firewall: &Firewall, port: u32) -> Cause {
@@ -156,7 +159,7 @@ fn between(cluster: &Cluster<'_>, node: &NodeName, theirs: &NodeFacts) -> Option
     }
     let replaced = |(_, facts): &&(&NodeName, &NodeFacts)| facts.key == KeyFile::Replaced;
     let key_replaced = |(node, _): &(&NodeName, &NodeFacts)| {
-        let problem = sentence!("The key on {node} was replaced after corosync started there.", node);
+        let problem = sentence!("The corosync key on {node} was replaced after corosync started there.", node);
         Cause::of_node("key-replaced", node, problem).run_on(node, RESTART.to_owned())
     };
     let port = u32::from(outline.port);
@@ -208,7 +211,7 @@ fn joining(cluster: &Cluster<'_>, node: &NodeName, facts: &NodeFacts) -> Cause {
     }
     let member = cluster.known.iter().find_map(|(name, theirs)| Some((name, *theirs, theirs.working()?)));
     let cause = Cause::of_node("joining", node, sentence!("{node} is joining the cluster.", node));
-    let persists = sentence!("If this does not change within a minute, run on {node}:", node);
+    let persists = sentence!("If the problem persists for more than a minute, run on {node}:", node);
     let cause = cause.run_on(node, "systemctl restart rgmanager".to_owned()).advise(persists);
     let Some((other, theirs, status)) = member else { return cause };
     if status.node(node).is_some_and(|node| node.member == Membership::Victim) {
@@ -225,7 +228,7 @@ fn joining(cluster: &Cluster<'_>, node: &NodeName, facts: &NodeFacts) -> Cause {
             other,
             expected
         );
-        let advice = sentence!("If this does not change within a minute, install the same version on both nodes.");
+        let advice = sentence!("If the node has not joined within a minute, install the same version on both nodes.");
         return Cause::of_node("release-differs", node, problem).advise(advice);
     }
     cause
@@ -254,6 +257,6 @@ fn quorum_device(node: &NodeName, facts: &NodeFacts) -> Option<Cause> {
     let problem = sentence!("The quorum device on {host} does not vote for {node}.", host, node);
     let cause = Cause::of_node("qdevice-silent", node, problem);
     let host = NodeName(host.clone());
-    let advice = sentence!("If it does not vote for other nodes either, run on {host}:", host);
+    let advice = sentence!("If the quorum device does not vote for the other nodes either, run on {host}:", host);
     Some(cause.run_on(&host, "systemctl start corosync-qnetd".to_owned()).advise(advice))
 }

@@ -50,7 +50,11 @@ impl Machine<'_> {
     fn other_manager(&self) -> Option<Cause> {
         let node = self.node;
         let OtherManager { name, unit } = self.facts.other_manager.as_ref()?;
-        let problem = sentence!("{name} runs on {node}, and a node can have only one cluster manager.", name, node);
+        let problem = sentence!(
+            "{name} is already running on {node}, and a node can run only one cluster manager at a time.",
+            name,
+            node
+        );
         Some(self.then_start(self.found("other-manager", problem), &format!("systemctl disable --now {}", word(unit))))
     }
 
@@ -114,7 +118,7 @@ impl Machine<'_> {
         let has_all = |facts: &NodeFacts| facts.outline().is_some() && facts.secrets_missing.is_empty();
         Some(match self.cluster.known.iter().find(|(_, facts)| has_all(facts)) {
             Some((source, _)) => self.sync(cause, source),
-            None => cause.advise(sentence!("No node has it. Enter the password again.")),
+            None => cause.advise(sentence!("None of the nodes has this password. Enter it again.")),
         })
     }
 
@@ -250,7 +254,9 @@ impl Machine<'_> {
             );
             let command = format!("systemctl stop corosync && ccs -h {} --start --noenable", word(node));
             let cause = self.found("corosync-foreign", problem).run_on(node, command);
-            return Some(cause.advise(sentence!("If nothing else uses that corosync, run on {node}:", node)));
+            return Some(
+                cause.advise(sentence!("If no other software uses corosync on that node, run on {node}:", node)),
+            );
         }
         (ring.generated && (ring.cluster != outline.cluster || ring.nodes != outline.nodes)).then(|| {
             let problem = sentence!("corosync on {node} still runs with an earlier cluster.conf.", node);
@@ -279,7 +285,7 @@ impl Machine<'_> {
     fn daemons(&self) -> Option<Cause> {
         let node = self.node;
         let facts = self.facts;
-        let persists = sentence!("If this does not change within a minute, run on {node}:", node);
+        let persists = sentence!("If the problem persists for more than a minute, run on {node}:", node);
         let (program, unit) = match (&facts.ring, &facts.status) {
             (None, _) => ("corosync", &facts.units.corosync),
             (Some(_), None) => ("rgmanager", &facts.units.rgmanager),
@@ -298,7 +304,7 @@ impl Machine<'_> {
             Unit::Failed { log } if !log.is_empty() => {
                 let problem = sentence!("{program} failed on {node}: {log}", program, node, log);
                 let cause = self.found("daemon-failed", problem).run_on(node, START.to_owned());
-                cause.advise(sentence!("Correct that, then run on {node}:", node))
+                cause.advise(sentence!("Correct the error, then run on {node}:", node))
             }
             Unit::Failed { .. } | Unit::Stopped | Unit::Masked => {
                 let problem = sentence!("The cluster software is not running on {node}.", node);

@@ -54,7 +54,7 @@ impl Services<'_> {
         let (code, problem) = match (victim.fencing.as_ref().map(|fencing| fencing.step), attempt) {
             (Some(FencingStep::NoMethod), _) => (
                 "fencing-impossible",
-                sentence!("No service can start until {node} is fenced, and it has no fence method.", node),
+                sentence!("No service can start until {node} is fenced, but that node has no fence method.", node),
             ),
             (Some(FencingStep::Unwitnessed), _) => (
                 "fencing-unconfirmed",
@@ -62,8 +62,11 @@ impl Services<'_> {
             ),
             (_, Some(attempt)) => {
                 let output = attempt.devices.last().and_then(|run| last_line(&run.output)).unwrap_or(&attempt.method);
-                let problem =
-                    sentence!("No service can start until {node} is fenced, and fencing fails: {output}", node, output);
+                let problem = sentence!(
+                    "No service can start until {node} is fenced, but fencing is failing: {output}",
+                    node,
+                    output
+                );
                 ("fencing-fails", problem)
             }
             _ => return Cause::of_node("fencing", node, sentence!("{node} is being fenced.", node)),
@@ -76,7 +79,8 @@ impl Services<'_> {
         if !responds && !victim.online {
             let cause = Cause::of_node(code, node, problem).run(format!("fence_ack_manual {}", word(node)));
             let advice = sentence!(
-                "Repair its fencing, or switch {node} off yourself. When you are sure that it is off, run:",
+                "Repair the fencing of {node}, or power the node off yourself. When you are sure that it is \
+                     off, run:",
                 node
             );
             return cause
@@ -133,9 +137,9 @@ impl Services<'_> {
             }
             ServiceState::Started | ServiceState::Recovering if status.copies && failed_copy.is_some() => {
                 let problem = sentence!("{service} cannot start: {reason}", service, reason = failure(failed_copy?));
-                return Some(
-                    found("copy-failed", problem).advise(sentence!("Correct that. The node then retries by itself.")),
-                );
+                return Some(found("copy-failed", problem).advise(sentence!(
+                    "Correct the error. The node then tries to start the service again by itself."
+                )));
             }
             ServiceState::Started => {
                 let check = status.checks.iter().find(|check| check.state.is_failed())?;
@@ -162,7 +166,9 @@ impl Services<'_> {
             || tests.iter().any(|test| matches!(test, Test::Enabled { disabled: true, .. }))
         {
             let problem = sentence!("{service} is disabled: {reason}", service, reason = status.reason.sentence());
-            return Some(found("service-disabled", problem).run(enable).advise(sentence!("To start it, run:")));
+            return Some(
+                found("service-disabled", problem).run(enable).advise(sentence!("To start the database, run:")),
+            );
         }
         let busy = found("service-busy", sentence!("{service} is starting or stopping.", service));
         if matches!(status.state, ServiceState::Starting | ServiceState::Stopping) {
@@ -201,7 +207,7 @@ impl Services<'_> {
         let reason = status.waits_for.as_ref().unwrap_or(&status.reason);
         if let Some(failed) = status.failure.as_ref().filter(|_| !matches!(reason, Reason::Requested { .. })) {
             let problem = sentence!("{service} cannot start: {reason}", service, reason = failure(failed));
-            let cause = found("start-failed", problem).run(enable).advise(sentence!("Correct that, then run:"));
+            let cause = found("start-failed", problem).run(enable).advise(sentence!("Correct the error, then run:"));
             let is_why = |it: &&Cause| it.service.as_ref() == Some(service) && it.node.as_ref() == Some(&failed.node);
             return Some(self.latent.iter().find(is_why).cloned().unwrap_or(cause));
         }
@@ -209,7 +215,7 @@ impl Services<'_> {
             return Some(busy);
         }
         let problem = sentence!("{service} is stopped: {reason}", service, reason = reason.sentence());
-        Some(found("service-stopped", problem).run(enable).advise(sentence!("To start it, run:")))
+        Some(found("service-stopped", problem).run(enable).advise(sentence!("To start the database, run:")))
     }
 
     /// Why the service has no node. Nodes on which it has just failed to start count as possible.

@@ -184,7 +184,7 @@ fn votes_are_lowered_only_if_no_absent_node_responds() {
     };
     assert_eq!(
         alone([Peer::Silent, Peer::Silent])[0].line(),
-        "Waiting for node2, node3. If they are all off, run on node1: cman_tool expected -e 1"
+        "Waiting for node2, node3. If all of the missing nodes are powered off, run on node1: cman_tool expected -e 1"
     );
     for up in [
         Peer::Filtered,
@@ -240,7 +240,7 @@ fn service_that_fails_a_client_check_has_a_cause() {
     });
     facts.local.status.as_mut().unwrap().services[0].checks.push(serde_json::from_value(check).unwrap());
     let cause = first(&facts);
-    assert_eq!(cause.problem.as_str(), "web answers only on node1, not to other nodes (timeout)");
+    assert_eq!(cause.problem.as_str(), "web answers requests from node1 itself, but not from other nodes (timeout)");
     assert!(cause.advice.starts_with("Check that the firewall of node1"), "{cause:?}");
 
     let chains = vec![["ip", "my table", "in"].map(str::to_owned).to_vec()];

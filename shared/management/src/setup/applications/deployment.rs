@@ -35,8 +35,9 @@ pub fn objection_texts(thing: &str, name: &str, node: &NodeName) -> (Sentence, S
     (
         sentence!("{name} now uses {thing}, which stays on {node} when the service fails over", name, thing, node),
         sentence!(
-            "If the service has new images, it cannot fail over until you undo this change. If each node has \
-                 its own {thing}, add it to the local setting of the Compose resource",
+            "If the service also uses new container images, it cannot fail over until you stop using {thing}. \
+                 If every node has its own copy, add it to the setting named local in the Compose resource \
+                 instead",
             thing
         ),
     )

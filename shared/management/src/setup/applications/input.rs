@@ -100,8 +100,8 @@ pub(super) fn values<'a>(service: &'a Service, attribute: &'a str) -> impl Itera
 fn shares_all(service: &Service) -> Sentence {
     let name = service.name.bare();
     sentence!(
-        "the service {name} already exists, and a project that you add to it shares its address and folder; leave \
-         this value empty",
+        "leave this value empty: the service {name} already exists, and a Compose project that you add to it \
+             uses the IP address and folder of that service",
         name
     )
 }
@@ -234,7 +234,9 @@ impl NewApplication {
                 Ok(DataSharing::Replicated(Box::new(folder.parse(conf)?)))
             }
             "shared" if [size, space, erase].iter().all(|text| bare(text).is_empty()) => Ok(DataSharing::Shared),
-            "shared" => Err(invalid("size", sentence!("size and space can be set only for a replicated folder"))),
+            "shared" => {
+                Err(invalid("size", sentence!("the options size and space can be set only for a replicated folder")))
+            }
             text => Err(invalid(
                 "data",
                 sentence!("{text} is not available; choose one of: {choices}", text, choices = "replicated, shared"),

@@ -87,8 +87,8 @@ impl Hosts {
             )),
             [_] => None,
             _ => Some(error(
-                sentence!("Several nodes have a project in {directory}", directory),
-                sentence!("As the source, choose the node whose data you want to keep."),
+                sentence!("Several nodes have a Compose project in {directory}", directory),
+                sentence!("Choose the node whose data you want to keep as the source node."),
             )),
         });
         let found = all.first().and_then(|(node, facts)| Some((*node, facts.found.as_ref()?)));
@@ -231,12 +231,24 @@ pub fn review_service(wanted: &ApplicationSpec, projects: &[&InspectedProject], 
         wanted.needed.iter().filter(|it| !it.eq_ignore_ascii_case(NONE_NEEDED) && parts().all(|own| own != *it));
     let mut findings = Vec::from_iter(unknown.map(|name| {
         let text = sentence!("The Compose project has no running service named {name}", name);
-        error(text, sentence!("For needed=, choose from: {names}", names = Vec::from_iter(parts()).join(", ")))
+        error(
+            text,
+            sentence!(
+                "Set the option needed= to one or more of these Compose services: {names}",
+                names = Vec::from_iter(parts()).join(", ")
+            ),
+        )
     }));
     if port.is_none() && !wanted.joins {
         findings.push(warning(
-            sentence!("The project publishes no TCP port on the address, so the service gets no client check"),
-            sentence!("If clients use a port of the node, as with network_mode: host, enter that port."),
+            sentence!(
+                "The Compose project publishes no TCP port on the floating IP address, so the cluster cannot set \
+                 up a client check for the service"
+            ),
+            sentence!(
+                "If clients connect to a port that is open on the node itself, as with network_mode: host, enter \
+                 that port."
+            ),
         ));
     }
     findings
@@ -245,7 +257,12 @@ pub fn review_service(wanted: &ApplicationSpec, projects: &[&InspectedProject], 
 /// The cause and the remedy for containers that mount a parent of a service's file system.
 pub fn holder_texts(names: &str, directory: &str) -> (Sentence, Sentence) {
     (
-        sentence!("{names} mounts a parent of {directory}, which can keep the service from moving", names, directory),
+        sentence!(
+            "{names} mounts a parent folder of {directory}. That mount can prevent the service from moving to \
+             another node",
+            names,
+            directory
+        ),
         sentence!("Add the option rslave to that mount, as in /srv:/backup:ro,rslave"),
     )
 }
@@ -259,8 +276,15 @@ fn of_surroundings(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Fi
     let mut findings = Vec::from_iter(found.neighbours.iter().filter(|_| !wanted.joins).map(|(name, others)| {
         let names = others.join(", ");
         warning(
-            sentence!("The network {name} also connects {names}, which will not move with this service", name, names),
-            sentence!("To move projects together, enter their parent folder, or add each under the same service name."),
+            sentence!(
+                "The Docker network {name} is also used by {names}, which will not move with this service",
+                name,
+                names
+            ),
+            sentence!(
+                "To make several Compose projects move together, enter their common parent folder, or add each \
+                 project under the same service name."
+            ),
         )
     }));
     if !found.holders.is_empty() && wanted.data != DataSharing::Shared {
@@ -287,7 +311,7 @@ fn of_networks(hosts: &BTreeMap<NodeName, HostFacts>, source: &NodeName) -> Vec<
         let stays_missing = move |name: &&String| facts.portable_networks.is_none() || !portable.contains(name);
         facts.missing_networks.iter().filter(stays_missing).map(move |name| {
             error(
-                sentence!("{node} does not have the network {name}", node, name),
+                sentence!("{node} does not have the Docker network {name}", node, name),
                 sentence!("Create it there with: docker network create {name}", name),
             )
         })
@@ -311,12 +335,12 @@ fn of_project(wanted: &ApplicationSpec, found: &InspectedProject, node: &NodeNam
                 "Containers that are not in the Compose file belong to the project or use its data: {names}",
                 names = found.strangers.join(", ")
             ),
-            sentence!("Add them to the file, or remove them."),
+            sentence!("Add those containers to the Compose file, or remove them."),
         ));
     }
     findings.extend(found.other_mounts.iter().map(|(name, path)| {
         error(
-            sentence!("The container {name} mounts {path}, but the Compose file does not say so", name, path),
+            sentence!("The container {name} mounts {path}, but the Compose file does not list that mount", name, path),
             sentence!(
                 "If a shell variable set this path, define the variable in {directory}/.env. Otherwise run: docker \
                  compose up -d",
@@ -327,7 +351,7 @@ fn of_project(wanted: &ApplicationSpec, found: &InspectedProject, node: &NodeNam
     if !found.unset.is_empty() {
         findings.push(warning(
             sentence!("The Compose file uses variables that will be empty: {names}", names = found.unset.join(", ")),
-            sentence!("If they came from your shell, set them in {directory}/.env.", directory),
+            sentence!("If these variables were set in your shell, define them in {directory}/.env.", directory),
         ));
     }
     findings.extend(found.own_writes.iter().map(|(name, bytes)| {
@@ -370,19 +394,21 @@ fn of_path(
     Some(if is_written && !is_local && !is_system && !is_shared {
         error(
             sentence!(
-                "{by} can write to {path}, which is outside of {directory} and stays on its node",
+                "{by} can write to {path}. That path is outside of {directory}, so its data does not move \
+                     with the service",
                 by,
                 path,
                 directory
             ),
             sentence!(
-                "Move it into the directory, or mount it read-only. If its data may stay on each node, enter local={path}",
+                "Move the data into the project directory, or mount it read-only. If each node may keep its \
+                     own separate data there, enter local={path}",
                 path
             ),
         )
     } else if !missing.is_empty() && (is_device || missing.len() < hosts.len()) {
         let text = sentence!("{by} needs {path}, which {nodes} does not have", by, path, nodes = missing.join(", "));
-        error(text, sentence!("Provide it on every node, or remove it from the Compose file."))
+        error(text, sentence!("Make that path available on every node, or remove it from the Compose file."))
     } else if is_device {
         let text = sentence!("{by} uses the device {path}, which does not move with the service", by, path);
         warning(text, sentence!("Make sure that the device or driver works the same way on every node."))
@@ -390,8 +416,12 @@ fn of_path(
         let text = sentence!("{by} can control Docker, which gives it root access to its node", by);
         warning(text, sentence!("Containers that this container starts do not move with the service."))
     } else if !is_local && !is_system && !is_shared {
-        let text =
-            sentence!("{by} reads {path}, which is outside of {directory} and is not copied", by, path, directory);
+        let text = sentence!(
+            "{by} reads {path}. That path is outside of {directory}, so it is not copied to the other nodes",
+            by,
+            path,
+            directory
+        );
         warning(text, sentence!("Keep the contents of this path identical on every node."))
     } else {
         return None;
@@ -404,8 +434,8 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
         VolumeLocation::External => Some(error(
             sentence!("The external volume {name} does not move with the service", name = volume.name),
             sentence!(
-                "Replace “external: true” with “name: {name}” so that it moves with the service. If its data may stay \
-                 on each node, enter local={name}",
+                "To make the volume move with the service, replace “external: true” with “name: {name}”. If \
+                     each node may keep its own separate data in the volume, enter local={name}",
                 name = volume.name
             ),
         )),
@@ -426,7 +456,7 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
                  no container",
                 name
             ),
-            sentence!("To have it move with the service, first run: docker compose create SERVICE"),
+            sentence!("To make the volume move with the service, first run: docker compose create SERVICE"),
         )
     }));
     for part in &found.project.parts {
@@ -436,7 +466,8 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
         {
             findings.push(warning(
                 sentence!(
-                    "{by} mounts all of {directory}, which will contain the volumes and secrets of all containers",
+                    "{by} mounts all of {directory}. The cluster will store the volumes and secrets of all \
+                         containers there, so this container could read them",
                     by = part.name,
                     directory
                 ),
@@ -449,11 +480,11 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
         let borrows = part.volumes_from.iter().filter_map(|from| from.strip_prefix("container:"));
         findings.extend(borrows.map(|name| {
             let text = sentence!(
-                "{by} uses the volumes of the container {name}, which does not move with the service",
+                "{by} uses the volumes of the container {name}, but that container does not move with the service",
                 by = part.name,
                 name
             );
-            error(text, sentence!("Add them to the file, or remove them."))
+            error(text, sentence!("Add those containers to the Compose file, or remove them."))
         }));
         findings.extend(found.project.anonymous_paths(part).first().filter(|_| part.replicas > 1).map(|path| {
             let text = sentence!(
@@ -475,7 +506,8 @@ fn of_port(wanted: &ApplicationSpec, part: &ComposeService, port: &Port) -> Opti
     if address.is_loopback() {
         return Some(warning(
             sentence!(
-                "{by} publishes a port only on {address}, so clients cannot reach that port at {service}",
+                "{by} publishes a port only on {address}, so clients cannot reach that port at the floating \
+                     IP address {service}",
                 by,
                 address,
                 service
@@ -516,7 +548,8 @@ fn of_host(
     let Application { skip, jobs, .. } = &found.application;
     if facts.portable_networks.is_none() && !(skip.is_empty() && jobs.is_empty()) {
         let text = sentence!(
-            "The older ricci release on {node} would also start Compose services that are not running now",
+            "{node} has an older ricci release, which would start all Compose services, including those that \
+                 are not running now",
             node
         );
         findings.push(error(text, sentence!("Start or update ricci on {node}, then try again.", node)));
@@ -525,20 +558,37 @@ fn of_host(
         return findings;
     }
     if !facts.containers.is_empty() {
-        let text =
-            sentence!("{node} has containers of the same project: {names}", node, names = facts.containers.join(", "));
-        findings.push(error(text, sentence!("Remove them there with: docker compose down")));
+        let text = sentence!(
+            "{node} already has containers of this Compose project: {names}",
+            node,
+            names = facts.containers.join(", ")
+        );
+        findings.push(error(text, sentence!("Remove the containers on that node with: docker compose down")));
     }
     let fixed_names = found.project.parts.iter().map(|part| &part.container_name);
     findings.extend(fixed_names.filter(|name| !name.is_empty() && facts.other_containers.contains(name)).map(|name| {
         let text = sentence!("{node} has another container with the name {name}", node, name);
-        error(text, sentence!("Rename or remove it there, or change container_name in the Compose file."))
+        error(
+            text,
+            sentence!(
+                "Rename or remove the other container on that node, or change container_name in the Compose file."
+            ),
+        )
     }));
     if !facts.own_volumes.is_empty() {
         let names = facts.own_volumes.join(" ");
-        let text = sentence!("{node} has volumes with the same names: {names}", node, names);
-        findings
-            .push(error(text, sentence!("If you do not need their data, run there: docker volume rm {names}", names)));
+        let text = sentence!(
+            "{node} already has Docker volumes with the same names as those of this project: {names}",
+            node,
+            names
+        );
+        findings.push(error(
+            text,
+            sentence!(
+                "If you do not need the data in these volumes, run on that node: docker volume rm {names}",
+                names
+            ),
+        ));
     }
     findings.extend(facts.listeners.iter().filter(|_| facts.containers.is_empty()).map(|(port, program)| {
         let text = sentence!("Port {port} is in use by {program} on {nodes}", port, program, nodes = node);
@@ -546,7 +596,7 @@ fn of_host(
     }));
     if wanted.data == DataSharing::Shared && facts.missing_paths.contains(directory) {
         let text = sentence!("{node} does not have {directory}", node, directory);
-        findings.push(error(text, sentence!("Mount it on every node, or let the cluster replicate it.")));
+        findings.push(error(text, sentence!("Mount the directory on every node, or let the cluster replicate it.")));
     }
     findings
 }

@@ -69,5 +69,9 @@ pub fn exposed_text(application: &Application) -> Sentence {
 pub fn backup_text(application: &Application) -> Option<Sentence> {
     let store = application.store_path()?;
     let directory = &application.directory;
-    Some(sentence!("Add {store} to your backups; a copy of {directory} will not have the volumes", store, directory))
+    Some(sentence!(
+        "Add {store} to your backups, because a backup of {directory} alone will not include the Docker volumes",
+        store,
+        directory
+    ))
 }

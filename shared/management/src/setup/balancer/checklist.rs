@@ -108,14 +108,14 @@ const RULES: &[Rule] = &[
         code: "same-segment",
         methods: &["gate"],
         text: "Every node reaches the real servers without a router",
-        hint: "Connect them to the same network segment, or use `ipip`",
+        hint: "Connect the nodes and the real servers to the same network segment, or use the forwarding method `ipip`",
         test: Some(test_segment),
     },
     Rule {
         code: "same-port",
         methods: &["gate", "ipip"],
         text: "The real servers use the port of the virtual service",
-        hint: "Correct the port, or use `masq`",
+        hint: "Correct the port of the real servers, or use the forwarding method `masq`",
         test: Some(test_port),
     },
     Rule {

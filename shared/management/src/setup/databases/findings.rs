@@ -65,7 +65,7 @@ pub(super) fn of_servers(offer: &Offer, reports: &[Report]) -> Vec<Finding> {
             .map(|values| sentence!("The nodes have different processor types: {values}", values)),
         differing(|it| it.port.to_string()).map(|values| sentence!("The nodes use different ports: {values}", values)),
     ];
-    let same = |text| error(text, sentence!("Install and configure the server in the same way on all nodes."));
+    let same = |text| error(text, sentence!("Install and configure the database server in the same way on all nodes."));
     findings.extend(differences.into_iter().flatten().map(same));
     findings
 }
@@ -123,7 +123,11 @@ fn rival(conf: &Conf, service: &Service, (node, installed): Host<'_>) -> Option<
         && start_order(service).into_iter().flat_map(things).any(is_server);
     (has_copy || runs_server).then(|| {
         error(
-            sentence!("The service {service} already uses the server on {node}", service = service.name.bare(), node),
+            sentence!(
+                "The cluster service {service} already uses the database server on {node}",
+                service = service.name.bare(),
+                node
+            ),
             sentence!("Remove that service first, or choose other nodes."),
         )
     })
@@ -140,7 +144,7 @@ pub(super) fn of_equipment((source, theirs): Host<'_>, (node, own): Host<'_>) ->
     let missing = Some(missing.join(", ")).filter(|missing| !missing.is_empty())?;
     Some(warning(
         sentence!("Installed on {source} but missing on {node}: {missing}", node, source, missing),
-        sentence!("Install and configure the server in the same way on all nodes."),
+        sentence!("Install and configure the database server in the same way on all nodes."),
     ))
 }
 
@@ -155,7 +159,8 @@ pub(super) fn of_target((node, installed): Host<'_>, bytes: u64, may_replace: bo
         findings.push(error(
             sentence!("{directory} on {node} contains other data ({size})", directory, node, size),
             sentence!(
-                "To continue, enter {node} as a node to replace. The existing folder is then renamed, not deleted.",
+                "To continue, list {node} among the nodes whose data is to be replaced. Its existing data \
+                     folder is then renamed, not deleted.",
                 node
             ),
         ));

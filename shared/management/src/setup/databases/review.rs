@@ -72,7 +72,7 @@ impl Review {
         let fresh = targets.iter().filter(|(_, it)| it.contents == Contents::Fresh);
         for (directory, nodes) in grouped(fresh.map(|(node, it)| (*node, &it.directory))) {
             self.change(sentence!(
-                "Rename {directory} on {nodes}, which contains an empty server, and keep it",
+                "Set aside the empty database in {directory} on {nodes} by renaming the folder",
                 directory,
                 nodes
             ));
@@ -84,7 +84,11 @@ impl Review {
 
     fn add_units(&mut self, hosts: &[Host<'_>]) {
         for (unit, nodes) in grouped(hosts.iter().filter_map(|(node, it)| Some((*node, it.unit.as_ref()?)))) {
-            self.change(sentence!("Stop and mask {unit} on {nodes}; the cluster starts the server", unit, nodes));
+            self.change(sentence!(
+                "Stop and mask {unit} on {nodes}, because the cluster starts the database server from now on",
+                unit,
+                nodes
+            ));
         }
     }
 
@@ -108,7 +112,7 @@ fn source<'a>(wanted: &NewDatabaseSpec, hosts: &[Host<'a>]) -> Result<Option<Hos
             let sizes: Vec<String> = with_data.map(|(node, it)| format!("{node} ({})", size_text(it.bytes))).collect();
             Err(error(
                 sentence!("Several nodes have data: {nodes}", nodes = sizes.join(", ")),
-                sentence!("Choose the source node. The database starts with the data of that node."),
+                sentence!("Choose the node whose data the database should start with (the source node)."),
             ))
         }
     }
@@ -131,7 +135,8 @@ fn of_options(wanted: &NewDatabaseSpec, conf: &Conf) -> Vec<Finding> {
         ReplicationMode::Async => findings.push(warning(
             sentence!("A failover can lose the last commits, without asking for confirmation"),
             sentence!(
-                "cluster.conf records that you accept this. The data of the old primary is set aside, not deleted."
+                "cluster.conf records that you accept the risk of losing commits. After a failover, the data \
+                     of the old primary is set aside, not deleted."
             ),
         )),
         ReplicationMode::Strict if wanted.nodes.len() == 2 => findings.push(warning(
@@ -174,9 +179,14 @@ pub fn review_database(
     let size = size_text(installed.bytes);
     review.change(match installed.has_data() {
         true => {
-            sentence!("Restart the server on {first} with its data in {directory} ({size})", first, directory, size)
+            sentence!(
+                "Restart the database server on {first} with its existing data in {directory} ({size})",
+                first,
+                directory,
+                size
+            )
         }
-        false => sentence!("Start with an empty server on {first}", first),
+        false => sentence!("Start with an empty database server on {first}", first),
     });
     let targets: Vec<Host<'_>> = hosts.iter().copied().filter(|(node, _)| *node != first).collect();
     review.add_targets((first, installed), &targets, &wanted.replace);
@@ -188,7 +198,10 @@ pub fn review_database(
     });
     if wanted.offer.kind.is_like_redis() {
         review.change(sentence!("Let clients in any network log in with that password, without encryption"));
-        review.change(sentence!("Turn on the append-only file; the server's own configuration file no longer applies"));
+        review.change(sentence!(
+            "Turn on persistence with the append-only file (AOF); the database server's own configuration file is \
+             no longer used"
+        ));
     } else if !clients.is_empty() {
         review.change(sentence!("Let clients in {clients} log in with a password", clients));
     }

@@ -140,8 +140,11 @@ pub fn review_folder(
     let files = survey.bytes(source).saturating_add(more_bytes);
     let needed = (files / 9).saturating_mul(10).saturating_add(OVERHEAD_BYTES);
     if needed > size_mb << 20 {
-        let text =
-            sentence!("The files on {node} need a folder of at least {size}", node = source, size = size_text(needed));
+        let text = sentence!(
+            "The replicated folder must be at least {size} to hold the files from {node}",
+            node = source,
+            size = size_text(needed)
+        );
         findings.push(error(text, sentence!("Choose a larger size.")));
     }
     let definition = Definition::on(name, wanted.nodes.iter(), &known, |node, _| Some(spaces.get(node)?.device(name)));
@@ -149,8 +152,8 @@ pub fn review_folder(
         let first = one.address;
         let second = other.address;
         sentence!(
-            "Replicate between {first} and {second} on TCP port {port}. If only this connection fails, the \
-                 node with the replica is fenced",
+            "Replicate between {first} and {second} on TCP port {port}. If this connection fails while both \
+                 nodes are still running, the cluster fences the node that holds the replica",
             first,
             second,
             port
@@ -195,8 +198,9 @@ pub fn review_existing(
                     node
                 ),
                 sentence!(
-                    "To use the files in the replicated folder, rename {mountpoint}. To compare both sets of \
-                     files, copy them out of the folder with: ccs --rmfolder {name}",
+                    "To use the files in the replicated folder, rename the directory {mountpoint}. To compare \
+                         both sets of files first, copy the files out of the replicated folder with: ccs \
+                         --rmfolder {name}",
                     mountpoint,
                     name
                 ),
@@ -239,7 +243,10 @@ fn of_source(wanted: &FolderSpec, owner: Option<&NodeName>, source: &NodeName) -
             node,
             source
         ),
-        sentence!("If those files are outdated, choose {node} as the source.", node),
+        sentence!(
+            "If the files on the other node are outdated, choose {node} as the node to copy the files from.",
+            node
+        ),
     ))
 }
 
@@ -268,8 +275,8 @@ fn of_place(mountpoint: &str, (node, facts): (&NodeName, &FolderFacts), source: 
         findings.push(warning(
             sentence!("{mountpoint} on {node} already contains files, which will be moved aside", mountpoint, node),
             sentence!(
-                "The files are not deleted. To use them instead of the files on {source}, choose {node} as \
-                     the source.",
+                "The existing files on {node} are not deleted. To use them instead of the files on {source}, \
+                     choose {node} as the node to copy from.",
                 source,
                 node
             ),
@@ -335,8 +342,11 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
     let mut changes = Vec::new();
     let needs_copy = service.is_some() || (!discards && has_files(node) && copied_to(node).is_none());
     if let Some(mut finding) = unusable(name, node, condition, survey).filter(|_| needs_copy) {
-        let discard =
-            sentence!("To delete it without copying its files first, use: ccs --rmfolder {name} discard={name}", name);
+        let discard = sentence!(
+            "To delete the replicated folder without copying its files first, use: ccs --rmfolder {name} \
+                 discard={name}",
+            name
+        );
         finding.remedy = Text::sentences([finding.remedy].into_iter().chain(service.is_none().then(|| discard.into())));
         findings.push(finding);
     }
@@ -355,7 +365,10 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
         let text = sentence!("{what} is already used by {used_by}", what = name, used_by);
         findings.push(error(
             text,
-            sentence!("You can delete a folder without copying its files first only if no service uses it."),
+            sentence!(
+                "A replicated folder must not be in use by any service if you want to delete it without copying \
+                 its files first."
+            ),
         ));
     }
     if let Some(path) = user.and_then(|(_, path)| path).filter(|path| super::clean_path(path) != *mountpoint) {
@@ -384,13 +397,20 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
         let text = sentence!("The folder {name} was found only on {node}", node, name);
         findings.push(warning(
             text,
-            sentence!("When the other node is back online, remove the folder again to free the space on that node."),
+            sentence!(
+                "When the other node is back online, repeat the removal of the replicated folder to free the \
+                 space on that node."
+            ),
         ));
     }
     match service {
         Some(service) => changes.extend([
             sentence!("Stop {service} to copy the last changes", service),
-            sentence!("Copy the files to the plain folder {mountpoint} on {node}", mountpoint, node),
+            sentence!(
+                "Copy the files to an ordinary, non-replicated directory at {mountpoint} on {node}",
+                mountpoint,
+                node
+            ),
             sentence!("Let {service} run only on {node}", service, node),
         ]),
         None if discards => {
@@ -398,7 +418,11 @@ pub fn review_removal(name: &str, conf: &Conf, survey: &Survey, discards: bool) 
         }
         None => changes.push(match copied_to(node) {
             Some(path) => sentence!("Keep the replica in {path} on {node}", path, node),
-            None => sentence!("Copy any files to a new folder beside {mountpoint} on {node}", mountpoint, node),
+            None => sentence!(
+                "If the replicated folder contains files, copy them to a new directory next to {mountpoint} on {node}",
+                mountpoint,
+                node
+            ),
         }),
     }
     changes.extend(copies.iter().map(|(node, it, _)| sentence!("Delete {path} on {node}", path = it.path, node)));

@@ -128,7 +128,7 @@ impl Chooser<'_> {
         };
         found.map_err(|text| match self.storage.disk(named).filter(|disk| self.needs_erasing(disk)) {
             Some(disk) => {
-                error(text, sentence!("To erase it, confirm with the ID of the disk: {id}", id = disk.id)).into()
+                error(text, sentence!("To erase the disk, confirm by entering its ID: {id}", id = disk.id)).into()
             }
             None => error(text, other()).into(),
         })

@@ -63,7 +63,7 @@ pub fn state(copy: &FolderCopy) -> Text {
 /// For the review of a new folder.
 pub fn copy_in(directory: &str, node: &NodeName) -> Sentence {
     sentence!(
-        "Copy {directory} from {node} into the folder, and keep the originals in {directory}.original",
+        "Copy {directory} from {node} into the replicated folder, and keep the originals in {directory}.original",
         directory,
         node
     )
@@ -72,7 +72,8 @@ pub fn copy_in(directory: &str, node: &NodeName) -> Sentence {
 /// What can be done with a folder that no service uses.
 pub fn attach_or_remove(name: &str, mountpoint: &str) -> Sentence {
     sentence!(
-        "To use its files again, add a folder {name} at {mountpoint} to a service (ccs --addfolder). To copy them out and free the space, use: ccs --rmfolder {name}",
+        "To use the files again, add the replicated folder {name} to a service, with the mount point \
+             {mountpoint} (ccs --addfolder). To copy the files out and free the space, use: ccs --rmfolder {name}",
         name,
         mountpoint
     )
@@ -81,8 +82,8 @@ pub fn attach_or_remove(name: &str, mountpoint: &str) -> Sentence {
 /// Why a folder is not filled again.
 pub fn has_served(name: &str) -> Sentence {
     sentence!(
-        "the folder {name} is not overwritten, because its files may be newer than those at its mount point; \
-             add the folder to a service, or remove it",
+        "the replicated folder {name} is not overwritten, because its files may be newer than those in the \
+             directory at its mount point; add the replicated folder to a service, or remove it",
         name
     )
 }
@@ -99,7 +100,8 @@ pub fn not_copied(name: &str) -> Sentence {
 /// What to do about a folder that cannot be read.
 pub fn repair(name: &str) -> Sentence {
     sentence!(
-        "Disable its service, then run on that node: drbdadm primary {name}; e2fsck -f /dev/drbd/by-res/{name}/0; drbdadm secondary {name}",
+        "Disable the service that uses the replicated folder, then run on the node with the damaged file \
+             system: drbdadm primary {name}; e2fsck -f /dev/drbd/by-res/{name}/0; drbdadm secondary {name}",
         name
     )
 }

@@ -87,7 +87,7 @@ fn space_is_never_a_disk_with_data_or_one_that_another_node_sees() {
     }
     let with_data: Change = |node, it, _| it.disks = vec![disk(&format!("{node}-b"), &["xfs"])];
     let (said, layout) = review(&[("space", "n1/n1-b")], with_data);
-    assert!(layout.is_none() && said.contains("confirm with the ID of the disk: n1-b"), "{said}");
+    assert!(layout.is_none() && said.contains("confirm by entering its ID: n1-b"), "{said}");
     assert!(review(&[("space", "n1/n1-b"), ("erase", "n1-b")], with_data).0.contains("Erase the disk n1-b of n1"));
 }
 
@@ -98,7 +98,7 @@ fn refusals_name_the_cause() {
         (&[("mountpoint", "/srv/a\"; b")], |_, _, _| {}, "rename the folder"),
         (&[("size", "1M")], |_, _, _| {}, "at least 32M"),
         (&[("size", "5G")], |_, _, _| {}, "n1 has no volume group, empty disk or system disk with 5"),
-        (&[], |_, _, it| it.bytes = 1 << 30, "The files on n1 need a folder of at least"),
+        (&[], |_, _, it| it.bytes = 1 << 30, "to hold the files from n1"),
         (&[], |_, _, it| it.mounts = vec!["/srv/shop/nfs".into()], "mounted at /srv/shop/nfs"),
         (&[], |_, _, it| it.real_path = Some("/data/shop".into()), "Enter /data/shop instead"),
         (&[], |_, it, _| it.missing_modules = vec!["drbd".into()], "drbd"),

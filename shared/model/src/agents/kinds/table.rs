@@ -29,11 +29,14 @@ const NFSLOCK_WHY: &str = "NFS client locks are now moved by the nfsserver resou
 const NFSLOCK: Attribute = ignored("nfslock", NFSLOCK_WHY).yes_or_no().inherits_from("service", "nfslock");
 /// Handled by the engine, not the agent.
 const SELF_FENCE: Attribute = known("self_fence").yes_or_no().effect("The node reboots if the resource does not stop.");
-const WAIT_WHY: &str = "replaced by the stop timeout: <action name=\"stop\" timeout=\"…\"/>";
+const WAIT_WHY: &str = "to set how long stopping may take, use <action name=\"stop\" timeout=\"…\"/> instead";
 const SHUTDOWN_WAIT: Attribute = ignored("shutdown_wait", WAIT_WHY).holds(COUNT);
 const STARTUP_WAIT: Attribute =
-    ignored("startup_wait", "replaced by the start timeout: <action name=\"start\" timeout=\"…\"/>").holds(COUNT);
-const QUICK_STATUS: Attribute = ignored("quick_status", "the agent's status check is always quick").yes_or_no();
+    ignored("startup_wait", "to set how long starting may take, use <action name=\"start\" timeout=\"…\"/> instead")
+        .holds(COUNT);
+const QUICK_STATUS: Attribute =
+    ignored("quick_status", "the resource agent always uses a quick status check, so this attribute is not needed")
+        .yes_or_no();
 const NFSRESTART: Attribute = ignored("nfsrestart", "use an nfsserver resource").yes_or_no();
 const USE_FINDMNT: Attribute = known("use_findmnt").yes_or_no();
 const MOUNTPOINT: Attribute = to("mountpoint", "directory").required().unique().path().example("/srv/data");
@@ -95,7 +98,8 @@ pub const KINDS: &[ResourceKind] = &[
             // Handled by the runner, because no current agent monitors the link.
             known("monitor_link").yes_or_no().effect("The resource fails if the network link is down."),
             NFSLOCK,
-            ignored("sleeptime", "the cluster no longer pauses after it removes the address").holds(COUNT),
+            ignored("sleeptime", "the cluster no longer pauses after it removes the IP address from a node")
+                .holds(COUNT),
             ignored("disable_rdisc", "router discovery is now configured in the operating system").yes_or_no(),
             to("prefer_interface", "nic")
                 .effect("The network interface for the address. Default: the interface that is in the same subnet.")
@@ -374,10 +378,10 @@ pub const KINDS: &[ResourceKind] = &[
         attributes: &[
             NAME.required(),
             to("config_file", "named_config").path(),
-            ignored("named_sdb", "zones are set in the configuration of named"),
-            ignored("named_working_dir", "the directory is set in the configuration of named"),
+            ignored("named_sdb", "configure the DNS zones in named's own configuration file instead"),
+            ignored("named_working_dir", "set the working directory in named's own configuration file instead"),
             same("named_options"),
-            ignored("update_source", "set the source address in the configuration of named"),
+            ignored("update_source", "set the source address in named's own configuration file instead"),
             SHUTDOWN_WAIT,
             SERVICE_NAME,
         ],
@@ -528,12 +532,14 @@ pub const KINDS: &[ResourceKind] = &[
             ignored("listener_name", "add a separate oralistener resource"),
             USER,
             HOME,
-            ignored("type", "only the database is started"),
-            ignored("vhost", "the listener is a separate resource"),
-            ignored("tns_admin", "the listener is a separate resource"),
+            ignored("type", "this resource always starts only the Oracle database"),
+            ignored("vhost", "the Oracle listener is configured as a separate resource"),
+            ignored("tns_admin", "the Oracle listener is configured as a separate resource"),
         ],
         compose: &[Compose::NameAs("sid")],
-        note: Some("only the database is started; add <oralistener> for the listener"),
+        note: Some(
+            "this resource starts only the Oracle database; to start the listener too, add an <oralistener> resource",
+        ),
         ..BASE
     },
     ResourceKind {
@@ -546,7 +552,7 @@ pub const KINDS: &[ResourceKind] = &[
             HOME,
             ignored("listeners", "add a separate oralistener resource"),
             ignored("lockfile", "no longer needed"),
-            ignored("tns_admin", "the listener is a separate resource"),
+            ignored("tns_admin", "the Oracle listener is configured as a separate resource"),
         ],
         compose: &[Compose::NameAs("sid")],
         ..BASE
@@ -635,8 +641,14 @@ pub const KINDS: &[ResourceKind] = &[
             same("interfaces_file"),
             same("sybase_user"),
             ignored("shutdown_timeout", WAIT_WHY),
-            ignored("start_timeout", "replaced by the start timeout: <action name=\"start\" timeout=\"…\"/>"),
-            ignored("deep_probe_timeout", "replaced by the status timeout: <action name=\"status\" timeout=\"…\"/>"),
+            ignored(
+                "start_timeout",
+                "to set how long starting may take, use <action name=\"start\" timeout=\"…\"/> instead",
+            ),
+            ignored(
+                "deep_probe_timeout",
+                "to set how long a status check may take, use <action name=\"status\" timeout=\"…\"/> instead",
+            ),
         ],
         note: Some("the agent requires db_user and db_passwd"),
         ..BASE
@@ -693,9 +705,9 @@ pub const KINDS: &[ResourceKind] = &[
                 .example("/srv/shop"),
             same("project").effect("The name of the Compose project. Default: the name of its folder."),
             same("store").effect(
-                "The folder that holds the project's volumes, set by ccs --movevolumes. If it is not set, or is set \
-                 to none, the volumes stay in the project directory. With none, the cluster does not report that as \
-                 a problem.",
+                "The folder that holds the Compose project's volumes, as set by ccs --movevolumes. If this \
+                     attribute is not set, the volumes stay in the project directory; enter none to keep them \
+                     there without the cluster reporting a problem.",
             ),
             same("files").effect(
                 "The Compose files, separated by commas. Default: the files that Compose finds in the project folder.",
@@ -717,8 +729,9 @@ pub const KINDS: &[ResourceKind] = &[
                 .reloads()
                 .effect("How long a new container may take to become healthy. Default: 1h."),
             known("local").reloads().effect(
-                "Paths, volumes and addresses that the project uses but that do not move with the service. If you \
-                 add one to the project later, the cluster reports a problem until you list it here.",
+                "The paths, volumes and addresses that the Compose project uses but that stay on each node \
+                     when the service moves. If the project starts to use another such path, volume or address, \
+                     the cluster reports a problem until you list it here.",
             ),
             same("images")
                 .reloads()

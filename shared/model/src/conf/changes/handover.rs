@@ -10,8 +10,8 @@ use crate::ids::ServiceName;
 use crate::sentence;
 use crate::sentence::Text;
 
-const HINT: &str =
-    "first disable the other service, or remove the resource from it and apply that; then make this change";
+const HINT: &str = "first disable the service that currently has the resource, or remove the resource from that \
+    service in a separate change; then make this change";
 
 /// Findings that block the change from `present` to `next` while some services are running.
 pub fn refused(present: &str, next: &str, runs: impl Fn(&ServiceName) -> bool) -> Vec<Finding> {

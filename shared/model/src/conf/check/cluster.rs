@@ -99,7 +99,7 @@ fn check_node_names(ctx: &mut Context<'_>) {
                 "altname-ignored",
                 ctx.document.place(*third),
                 text,
-                "two links are supported: the node name and one altname",
+                "a node can have at most two cluster links: the first uses its node name, the second its altname",
             );
         }
     }
@@ -138,7 +138,7 @@ fn check_altnames(ctx: &mut Context<'_>) {
             if is_same_host {
                 // The two names may resolve to different addresses.
                 let text = sentence!("altname {name} looks like another name for the first address of the node", name);
-                let hint = "make sure that it is the address of the node in a second network";
+                let hint = "make sure that the altname resolves to the node's address in a second network";
                 ctx.warning("altname-same-host", ctx.document.attribute_place(altname, "name"), text, hint);
             }
             continue;

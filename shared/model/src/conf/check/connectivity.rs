@@ -27,7 +27,12 @@ fn check_targets(ctx: &mut Context<'_>) {
             count = targets.len(),
             max = TARGETS_MAX
         );
-        ctx.error("targets-many", ctx.document.place(*one), text, "remove targets that test the same network");
+        ctx.error(
+            "targets-many",
+            ctx.document.place(*one),
+            text,
+            "if several connectivity targets test the same network, keep only one of them",
+        );
     }
     for target in targets {
         let name = ctx.text(target, "name").unwrap_or_default();
@@ -37,7 +42,7 @@ fn check_targets(ctx: &mut Context<'_>) {
                 "target-name",
                 ctx.document.attribute_place(target, "name"),
                 text,
-                "services refer to targets by name",
+                "choose a name without this character, because services refer to connectivity targets by name",
             );
         } else if name == NO_TARGETS {
             let text = sentence!("a connectivity target cannot be called {no_targets}", no_targets = NO_TARGETS);
@@ -106,8 +111,8 @@ fn check_settings(ctx: &mut Context<'_>) {
     let lost_after = conf.connectivity.lost_after_ms;
     if lost_after < interval.saturating_mul(2) {
         let text = sentence!(
-            "a target is checked every {interval} s and considered lost after {lost_after} s, so a single \
-                 lost packet can cause services to move",
+            "a connectivity target is tested every {interval} s and considered unreachable after {lost_after} \
+                 s, so a single lost packet can cause services to move",
             lost_after = lost_after / 1000,
             interval = interval / 1000
         );

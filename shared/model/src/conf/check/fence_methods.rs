@@ -151,7 +151,8 @@ fn check_power_supplies(ctx: &mut Context<'_>) {
                 "fencing does not cut the power of {node}, because its outlets are rebooted one at a time",
                 node
             );
-            let hint = "list every outlet with action=\"off\", then every outlet with action=\"on\"";
+            let hint = "in the fence method, first list every power outlet with action=\"off\", then list each one \
+                again with action=\"on\"";
             ctx.error("fence-without-effect", ctx.document.place(reboot.element), text, hint);
         }
     }
@@ -189,7 +190,8 @@ fn check_plugs(ctx: &mut Context<'_>) {
             if needs_plug && one.plug().is_none() {
                 let agent = one.agent;
                 let text = sentence!("{agent} cannot fence {node} without a port", agent, node);
-                let hint = "add port=\"…\" with the outlet, blade, switch port or virtual machine of the node";
+                let hint = "add port=\"…\" to specify which power outlet, blade, switch port or virtual machine \
+                    belongs to the node";
                 ctx.warning("fence-port-missing", ctx.document.place(one.element), text, hint);
             }
         }
@@ -361,7 +363,7 @@ fn check_sbd(ctx: &mut Context<'_>) {
                      the node",
                     node
                 );
-                ctx.warning("sbd-off", place.clone(), text, "remove the action, so that sbd resets the node");
+                ctx.warning("sbd-off", place.clone(), text, "remove the action attribute, so that sbd resets the node");
             }
             let other = *slots.entry((disks.to_owned(), plug.to_ascii_lowercase())).or_insert(node);
             if other != node {
@@ -377,7 +379,7 @@ fn check_sbd(ctx: &mut Context<'_>) {
     }
     let Some(first) = first else { return };
     let document = ctx.document;
-    let hint = "remove either SBD or rgmanager's watchdog; sbd alone also resets a node that hangs";
+    let hint = "use either SBD or rgmanager's watchdog, not both; SBD on its own is enough to reset a node that hangs";
     let text = || sentence!("sbd and rgmanager cannot use the same watchdog");
     let used: Vec<DeviceUse<'_>> =
         methods(ctx).into_iter().flat_map(|(_, method)| uses(ctx, &devices, method)).collect();

@@ -99,11 +99,12 @@ fn check_witness(ctx: &mut Context<'_>) {
             if ctx.text(element, attribute) == Some("off") {
                 let name = ctx.text(element, "name").unwrap_or_default();
                 let text = sentence!(
-                    "fence device {name} leaves the node powered off, but require_witness waits until it reboots",
+                    "fence device {name} leaves the node powered off, but with require_witness the cluster \
+                         recovers services only after the fenced node has rebooted",
                     name
                 );
-                let hint = "use action=\"reboot\"; otherwise power on the node or run fence_ack_manual after each \
-                    fencing";
+                let hint = "use action=\"reboot\"; otherwise, each time the node is fenced, you must power it on \
+                    or run fence_ack_manual";
                 ctx.warning("witness-never", ctx.document.attribute_place(element, attribute), text, hint);
             }
         }
@@ -279,8 +280,8 @@ fn check_kdump(ctx: &mut Context<'_>) {
         let text = if methods.len() == 1 {
             "a node that hangs or loses power cannot be fenced: fence_kdump succeeds only after a crash"
         } else {
-            "fence_kdump is tried only after the power device has failed, but it cannot serve as a fallback \
-                 for that device"
+            "fence_kdump is listed after the power fence device, but it cannot serve as a fallback when that \
+                 device fails, because it succeeds only after a kernel crash"
         };
         let hint = "put fence_kdump into the first method, and a power device into the second";
         ctx.warning("kdump-order", ctx.document.place(instance), text, hint);

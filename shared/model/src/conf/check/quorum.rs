@@ -42,7 +42,10 @@ fn check_qdevice(ctx: &mut Context<'_>) {
         let hint = "run corosync-qnetd on a host outside the cluster";
         ctx.error("qdevice-on-node", ctx.document.attribute_place(element, "host"), text, hint);
     } else if let Some(service) = conf.machine_named(&device.host) {
-        let text = sentence!("the quorum device runs in {service}, a guest of this cluster", service);
+        let text = sentence!(
+            "the quorum device runs in {service}, a virtual machine that this cluster itself manages",
+            service
+        );
         let hint = "run corosync-qnetd on a host outside the cluster";
         ctx.warning("qdevice-on-guest", ctx.document.attribute_place(element, "host"), text, hint);
     }
@@ -167,7 +170,8 @@ fn check_links(ctx: &mut Context<'_>) {
             if ctx.text(interface, name).and_then(|text| text.parse().ok()).is_some_and(|time: u64| time < least) {
                 let text =
                     sentence!("{name} of link {number} is too short and is raised to {least} ms", name, number, least);
-                let hint = "remove both ping times; they are derived from the token timeout";
+                let hint = "remove knet_ping_interval and knet_ping_timeout; corosync then derives both from the token \
+                     timeout";
                 ctx.info("link-ping-short", ctx.document.attribute_place(interface, name), text, hint);
             }
         }

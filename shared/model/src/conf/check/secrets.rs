@@ -20,7 +20,8 @@ fn check_masks(ctx: &mut Context<'_>) {
             let is_setting = ctx.document.name(element) == SETTING && name == "value";
             if (is_secret(name) || is_setting) && (is_mark || value.starts_with(MASK.trim_end_matches(')'))) {
                 let text = sentence!("{name}=\"{value}\" is a placeholder, not the password itself", name, value);
-                let hint = "enter the password, or the reference (secret:NAME) from the current version";
+                let hint = "enter the real password, or copy its secret:NAME reference from the current version of \
+                     cluster.conf";
                 ctx.error("secret-masked", ctx.document.attribute_place(element, name), text, hint);
             }
         }

@@ -72,7 +72,12 @@ fn report_element(ctx: &mut Context<'_>, element: ElementId, parent: &Element) {
     let text = sentence!("unknown element <{name}>", name);
     // Other programs store their own data in the file.
     if name.contains(':') {
-        return ctx.info("unknown-element", place, text, "it stays in the file, but the cluster ignores it");
+        return ctx.info(
+            "unknown-element",
+            place,
+            text,
+            "the element stays in cluster.conf, but the cluster ignores it",
+        );
     }
     let elsewhere = ELEMENTS.iter().map(Element::name_and_home).find(|(known, _)| *known == name);
     if let Some((_, home)) = elsewhere {
@@ -81,7 +86,11 @@ fn report_element(ctx: &mut Context<'_>, element: ElementId, parent: &Element) {
         return ctx.warning("misplaced-element", place, text, sentence!("move it directly under <{home}>", home));
     }
     let siblings = ELEMENTS.iter().map(Element::name_and_home).filter(|(_, home)| *home == parent.path);
-    let hint = ctx.suggest("it stays in the file, but the cluster ignores it", name, siblings.map(|(name, _)| name));
+    let hint = ctx.suggest(
+        "the element stays in cluster.conf, but the cluster ignores it",
+        name,
+        siblings.map(|(name, _)| name),
+    );
     ctx.warning("unknown-element", place, text, hint);
 }
 
@@ -234,7 +243,7 @@ mod tests {
             (
                 "<logging",
                 "<loging",
-                "unknown-element: it stays in the file, but the cluster ignores it; did you mean logging?",
+                "unknown-element: the element stays in cluster.conf, but the cluster ignores it; did you mean logging?",
             ),
             ("<cman/>", "<cman twonode='1'/>", "attribute-unknown: remove it; did you mean two_node?"),
             ("log_level", "loglevel", "attribute-unknown: remove it; did you mean log_level?"),
@@ -245,13 +254,13 @@ mod tests {
             (
                 "<service",
                 "<servce/><service",
-                "unknown-element: it stays in the file, but the cluster ignores it; did you mean service?",
+                "unknown-element: the element stays in cluster.conf, but the cluster ignores it; did you mean service?",
             ),
             ("<cman/>", "two_node=1<cman/>", "stray-text: use an attribute, or turn it into a comment: <!-- … -->"),
             (
                 "<cman/>",
                 "<acme:note>theirs</acme:note><cman/>",
-                "unknown-element: it stays in the file, but the cluster ignores it",
+                "unknown-element: the element stays in cluster.conf, but the cluster ignores it",
             ),
         ] {
             assert_eq!(said(from, to), [expected], "{to}");

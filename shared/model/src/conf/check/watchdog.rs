@@ -93,11 +93,15 @@ fn check_attributes(ctx: &mut Context<'_>) {
                 TIMEOUT if watchdog::parse_timeout_s(value).is_none() => {
                     (invalid, sentence!("enter {min} to {max} seconds", min = TIMEOUT_S_MIN, max = TIMEOUT_S_MAX))
                 }
-                SOFTDOG_IN_VM if watchdog::parse_switch(value).is_none() => {
-                    (invalid, sentence!("enter 1 to accept softdog in a virtual machine, or remove it"))
-                }
+                SOFTDOG_IN_VM if watchdog::parse_switch(value).is_none() => (
+                    invalid,
+                    sentence!(
+                        "enter 1 to accept the software watchdog (softdog) in a virtual machine, or remove the \
+                         attribute"
+                    ),
+                ),
                 DEVICE | TIMEOUT | SOFTDOG_IN_VM => continue,
-                _ => (invalid, sentence!("a watchdog has the attributes device, timeout and softdog_in_vm")),
+                _ => (invalid, sentence!("a watchdog accepts only the attributes device, timeout and softdog_in_vm")),
             };
             ctx.error("watchdog-attribute", ctx.document.attribute_place(element, key), text, hint);
         }

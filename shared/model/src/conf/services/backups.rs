@@ -215,7 +215,10 @@ impl Backup {
         })?;
         let tests_weekly = fields.text("test").map(|text| {
             let is_weekly = text.eq_ignore_ascii_case("weekly").then_some(true);
-            is_weekly.or(switch(text)).ok_or_else(|| Fault { field: "test", hint: sentence!("enter weekly or off") })
+            is_weekly.or(switch(text)).ok_or_else(|| Fault {
+                field: "test",
+                hint: sentence!("enter weekly to test a restore every week, or off for no restore tests"),
+            })
         });
         let tests_weekly = tests_weekly.transpose()?;
         let passphrase = fields.text("cipher_secret").map(str::to_owned);

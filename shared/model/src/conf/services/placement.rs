@@ -226,10 +226,18 @@ impl PlacementRule {
             }
             Self::Together { services } => sentence!("{services} run on one node", services = write_names(services)),
             Self::Require { service, condition } => {
-                sentence!("{service} runs only on nodes with {condition}", service, condition = condition.text())
+                sentence!(
+                    "{service} runs only on nodes with the attribute {condition}",
+                    service,
+                    condition = condition.text()
+                )
             }
             Self::Prefer { service, condition } => {
-                sentence!("{service} prefers nodes with {condition}", service, condition = condition.text())
+                sentence!(
+                    "{service} prefers nodes with the attribute {condition}",
+                    service,
+                    condition = condition.text()
+                )
             }
         }
     }

@@ -181,9 +181,11 @@ fn risk_of_two_owners(resource: &Resource) -> Option<Sentence> {
             resource
         )),
         Runner::Systemd { unit } if unit.ends_with(".timer") || unit.ends_with(".path") => {
-            Some(sentence!("the jobs of {resource} may run twice", resource))
+            Some(sentence!("the jobs of {resource} may run twice, once on each of two nodes", resource))
         }
-        _ if lowercase_name.contains("cron") => Some(sentence!("the jobs of {resource} may run twice", resource)),
+        _ if lowercase_name.contains("cron") => {
+            Some(sentence!("the jobs of {resource} may run twice, once on each of two nodes", resource))
+        }
         _ if DATA_SERVERS.iter().any(|server| lowercase_name.starts_with(server)) => Some(sentence!(
             "{resource} may accept writes on two nodes, and the data of the nodes is never merged",
             resource
@@ -204,7 +206,10 @@ pub fn detects_hanging_owner(service: &Service) -> bool {
 
 /// What such a service does not promise.
 pub fn caveat() -> Sentence {
-    sentence!("A service without fencing may run on two nodes while they cannot reach each other, or while one hangs.")
+    sentence!(
+        "A service that fails over without fencing may run on two nodes at once if the nodes cannot reach each \
+         other, or if one of them hangs."
+    )
 }
 
 /// Why the contents of a service need fencing, as a clause. `None`: they do not.
@@ -238,7 +243,7 @@ impl Conf {
         }
         if floating_addresses(service).is_empty() {
             return Some(sentence!(
-                "it has no floating IP address with which the other nodes could check whether it is still running"
+                "it has no floating IP address, so the other nodes cannot check whether it is still running"
             ));
         }
         let needs_fencing = |other: &&Service| match other.copies {
@@ -247,11 +252,17 @@ impl Conf {
         };
         let named = service.depend.iter().chain(&service.needs).filter_map(|name| self.service(name));
         if let Some(other) = named.chain(self.partners(&service.name)).find(needs_fencing) {
-            return Some(sentence!("it is tied to {other}, which needs fencing", other = other.name));
+            return Some(sentence!(
+                "it is linked by a rule to {other}, and that service needs fencing",
+                other = other.name
+            ));
         }
         let rivals = self.rivals.get(&service.name).into_iter().flatten();
         let other = rivals.filter_map(|rival| self.service(&rival.service)).find(needs_fencing)?;
-        Some(sentence!("it shares an address or a server with {other}, which needs fencing", other = other.name))
+        Some(sentence!(
+            "it uses the same address or server program as {other}, and {other} needs fencing",
+            other = other.name
+        ))
     }
 
     /// Whether the service has `require_fencing="0"`.
@@ -353,7 +364,7 @@ mod tests {
             let other = format!("<service name='db' {attributes}><ip address='192.0.2.81/24'/></service>");
             web("depend='service:db'", IP) + &other
         };
-        assert_eq!(refusal(&both("")), "it is tied to service:db, which needs fencing");
+        assert_eq!(refusal(&both("")), "it is linked by a rule to service:db, and that service needs fencing");
         assert_eq!(refusal(&both("require_fencing='0'")), "");
         assert!(conf(&both("")).needs_fencing());
         assert!(!conf(&both("require_fencing='0'")).needs_fencing());

@@ -37,7 +37,7 @@ fn only_what_ran_is_started_and_plain_compose_gets_all_volumes_back() -> Result<
     tell(|_, shop| {
         start_with_tools(shop)?;
         let review = [
-            "(needed=): web\n",
+            "if they keep failing: web\n",
             "file specifies: worker",
             "only after an update: certbot",
             "are not running now: backup, restore",

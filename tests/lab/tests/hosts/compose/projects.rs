@@ -59,7 +59,7 @@ fn projects_move_together_and_one_joins_without_an_outage() -> Result<()> {
         let started = shop.sh(1, others)?;
         expect_texts(
             &shop.sh(1, &format!("! {CCS} --rmapp shop project=proxy 2>&1"))?,
-            &["The service requires containers"],
+            &["are marked as required for the service"],
         )?;
         shop.sh(
             1,

@@ -46,7 +46,7 @@ fn restarted_server_gets_its_time_and_a_dead_one_moves_the_service() -> Result<(
     tell(|cluster, shop| {
         extend(shop, BEHIND_GATEWAY)?;
         shop.start_by_hand(1)?;
-        expect_texts(&shop.sh(1, &add_app(""))?, &["(needed=): gateway, web\n"])?;
+        expect_texts(&shop.sh(1, &add_app(""))?, &["if they keep failing: gateway, web\n"])?;
         shop.sh(1, &format!("touch {DIRECTORY}/data/slow; docker kill shop-gateway-1"))?;
         order(shop, ADDRESS, 1)?;
         ensure!(shop.owner()? == 1, "the service moved");
@@ -179,7 +179,7 @@ fn holder_of_the_file_system_is_reported_and_the_wait_for_health_ends() -> Resul
         for (name, mount) in [("harmless", "/mnt:/b:ro,rslave"), ("backup", "/mnt:/b:ro")] {
             shop.sh(1, &format!("docker run -d --name {name} -v {mount} localhost/shop sleep 999"))?;
         }
-        shop.shows(2, PROBLEMS, "backup mounts a parent of /mnt/shop")?;
+        shop.shows(2, PROBLEMS, "backup mounts a parent folder of /mnt/shop")?;
         shop.sh(2, &format!("! {PROBLEMS} | grep harmless"))?;
 
         let check =

@@ -189,7 +189,8 @@ fn repeat_steps(
         text = after_step(&text, &step.content).map_err(|error| {
             AppError::Conflict(
                 sentence!(
-                    "cannot apply \"{message}\" to version {version}: {error}; choose Keep theirs for it",
+                    "cannot apply your change \"{message}\" to version {version}: {error}; choose “Keep \
+                         theirs” to discard this change",
                     message = step.said(),
                     version = newest.version,
                     error = error.text()

@@ -28,9 +28,9 @@ pub(super) const SERVICES: Topic = Topic {
         long_value("syncfiles", "SERVICE", SERVICE, "have the settings of a service synchronized to all nodes")
             .then("[OPTIONS]")
             .about(
-                "The files are copied from one node to all others, which save the replaced files as an \
-                     earlier version; no server is reloaded. From then on, changes on the node that runs the \
-                     service are copied to the failover nodes automatically.",
+                "The files are copied from one node to all others without reloading any server, and each node \
+                     keeps a backup of the files that are replaced. From then on, changes on the node that runs \
+                     the service are copied to the failover nodes automatically.",
             )
             .keys(Keys::Only(&[SYNCFILES]))
             .examples(&["web", "web paths=proposed,/etc/letsencrypt from=node1", "web version=3"]),

@@ -60,15 +60,20 @@ impl Configuration {
         let networks = self.clients.join(", ");
         let texts = [
             (!names.is_empty()).then(|| {
-                sentence!("The repository does not store settings that may contain a password: {names}", names)
+                sentence!(
+                    "These settings may contain a password, so they are not stored in the backup repository: {names}",
+                    names
+                )
             }),
             (!networks.is_empty()).then(|| {
-                sentence!("The original database allowed clients from different networks: {networks}", networks)
+                sentence!(
+                    "The backed-up database allowed clients from a different set of networks: {networks}",
+                    networks
+                )
             }),
         ];
-        texts
-            .into_iter()
-            .flatten()
-            .map(|text| warning(text, sentence!("If you need them, set them before the restore.")))
+        texts.into_iter().flatten().map(|text| {
+            warning(text, sentence!("If you need these settings, configure them before you start the restore."))
+        })
     }
 }

@@ -196,7 +196,7 @@ impl RestoreEntries {
         let text = bare(&self.stay).to_ascii_lowercase();
         match age_us(&text).filter(|us| (60 * SECOND_US..=7 * DAY_US).contains(us)) {
             _ if text.is_empty() => Ok(None),
-            _ if !is_test => Err(invalid("stay", sentence!("this applies only to a test restore"))),
+            _ if !is_test => Err(invalid("stay", sentence!("this option applies only to a test restore"))),
             Some(us) => Ok(Some(us / SECOND_US)),
             None => Err(invalid("stay", sentence!("enter a duration from 1m to 7d, such as 2h"))),
         }

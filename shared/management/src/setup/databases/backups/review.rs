@@ -113,8 +113,10 @@ fn check_nodes(setup: &Setup, reports: &[RepositoryReport]) -> Vec<Finding> {
             "Install the same version of pgBackRest on the repository host. Set up SSH keys so that this host \
                  and the user postgres on each node can log in to each other."
         ),
-        Some(Storage::S3(_)) => sentence!("Check the endpoint, its certificate, the bucket and the key."),
-        _ => sentence!("Mount the folder on every node, and let the user postgres write to it."),
+        Some(Storage::S3(_)) => {
+            sentence!("Check the S3 endpoint and its certificate, the bucket name and the access key.")
+        }
+        _ => sentence!("Mount the backup folder on every node, and give the user postgres write access to it."),
     };
     for (why, nodes) in grouped(answers(reports).filter_map(|(node, it)| Some((node, it.failure.as_ref()?)))) {
         let text = sentence!("Cannot use {repository} on {nodes}: {why}", repository = setup.repository(), nodes, why);
@@ -149,8 +151,8 @@ fn check_archive(database: &Database, setup: &Setup, reports: &[RepositoryReport
         error(
             sentence!("{name} already has an archive_command", name = database.name),
             sentence!(
-                "If you no longer need the archive that this command writes, confirm with \
-                 replace_archive_command=yes."
+                "If you no longer need the WAL archive that the current archive_command writes, confirm with \
+                     replace_archive_command=yes."
             ),
         )
     });
@@ -268,8 +270,8 @@ fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
     let time = state_text::exact_time(until.plus_ms(1).0.saturating_mul(1000));
     Some(warning(
         sentence!(
-            "The time that you chose is a fraction of a second before the last commit that precedes the gap in \
-             the archive"
+            "The backup archive has a gap. The last commit before the gap is a fraction of a second later \
+                 than the time that you chose, so it will not be restored"
         ),
         sentence!("To include that commit, enter {time}.", time),
     ))
@@ -278,8 +280,11 @@ fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
 fn hole_warning(restoring: RestoreContext<'_>, catalog: &Catalog) -> Finding {
     let name = &restoring.database.name;
     let periods = state_text::periods(&catalog.periods);
-    let remedy =
-        sentence!("Commits after the gap will not be restored. You can restore to these times: {periods}.", periods);
+    let remedy = sentence!(
+        "Commits after the gap in the backup archive will not be restored. You can restore to these times: \
+             {periods}.",
+        periods
+    );
     warning(sentence!("The WAL archive of {name} has a gap", name), remedy)
 }
 
@@ -288,7 +293,10 @@ fn of_gaps(restoring: RestoreContext<'_>, catalog: &Catalog) -> impl Iterator<It
     let ends_early = catalog.periods.is_empty() || (catalog.has_hole && restoring.target_us.is_none());
     let hole = ends_early.then(|| hole_warning(restoring, catalog));
     let foreign = catalog.foreign_timeline.map(|timeline| {
-        let text = sentence!("Another server has archived the timeline {timeline} in this repository", timeline);
+        let text = sentence!(
+            "Another PostgreSQL server has also archived its WAL in this backup repository (timeline {timeline})",
+            timeline
+        );
         warning(
             text,
             sentence!(
@@ -307,14 +315,22 @@ fn of_configuration(restoring: RestoreContext<'_>, reports: &[RepositoryReport])
         Some(added) => (added.findings().collect(), added.changes().collect()),
         None if setup.is_repository_of(database) => Default::default(),
         None => {
-            let text =
-                sentence!("The repository does not contain the settings and access rules of the former database");
-            (vec![warning(text, sentence!("If you need them, set them before the restore."))], Vec::new())
+            let text = sentence!(
+                "The backup repository does not contain the settings and access rules of the database that \
+                     was backed up"
+            );
+            (
+                vec![warning(
+                    text,
+                    sentence!("If you need these settings, configure them before you start the restore."),
+                )],
+                Vec::new(),
+            )
         }
     };
     if restoring.options.is_clone {
         changes.push(sentence!(
-            "Use {repository} read-only. The clone will not be backed up",
+            "Only read from {repository}. The restored copy (clone) will not be backed up",
             repository = setup.repository()
         ));
         findings.extend(database.backup().map(|_| {
@@ -356,7 +372,7 @@ fn of_catalog(restoring: RestoreContext<'_>, reports: &[RepositoryReport], own: 
         let size = size_text(needed);
         let free = size_text(facts.free_bytes);
         let text = sentence!(
-            "{node} needs {size} in addition to its current data, but has only {free} free",
+            "{node} needs {size} of disk space in addition to its current data, but has only {free} free",
             node,
             size,
             free
@@ -366,8 +382,9 @@ fn of_catalog(restoring: RestoreContext<'_>, reports: &[RepositoryReport], own: 
     }
     if let Some(rival) = restoring.rival {
         let remedy = sentence!(
-            "To restore a copy that only reads the repository, add clone=yes. To take over the repository, \
-                 stop the other cluster, or run on it: ccs --rmbackup {name}",
+            "To restore a copy of the database without writing to the backup repository, add clone=yes. To \
+                 take over the repository, first stop the other cluster that uses it, or run on that cluster: ccs \
+                 --rmbackup {name}",
             name
         );
         findings.push(error(still_written(restoring.setup, rival), remedy));
@@ -422,8 +439,8 @@ pub fn review_restore(restoring: RestoreContext<'_>, reports: &[RepositoryReport
         findings.push(warning(
             sentence!("These nodes are not available for the restore: {nodes}", nodes),
             sentence!(
-                "When such a node returns, a new replica is created on it. Its current data is never used for the \
-                 primary."
+                "When one of these nodes is back online, the cluster creates a new replica on it. The node's \
+                     data from before the restore is never used for the primary."
             ),
         ));
     }

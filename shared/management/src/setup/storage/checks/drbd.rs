@@ -22,7 +22,10 @@ pub(super) fn check_new(new: &NewDrbd, known: &StorageByNode<'_>, conf: &Conf) -
             findings.push(error(
                 Some(node),
                 sentence!("The disk {id} of {other} is also connected to {node}", id, other, node),
-                sentence!("Choose a local disk. Virtual disks need different serial numbers."),
+                sentence!(
+                    "Choose a disk that is connected to only one node. If these are two separate virtual disks, \
+                     give them different serial numbers."
+                ),
             ));
         }
     }
@@ -68,7 +71,7 @@ fn check_node(new: &NewDrbd, node: &NodeName, storage: &NodeStorage, id: &String
         findings.push(error(
             Some(node),
             sentence!("The disk {id} has no name in /dev/disk/by-id on {node}", id, node),
-            sentence!("Create it on {node} with: udevadm trigger", node),
+            sentence!("To create the link in /dev/disk/by-id, run on {node}: udevadm trigger", node),
         ));
     }
     findings
@@ -95,13 +98,16 @@ pub(crate) fn check_drbd_node(
     if storage.drbd(name).is_some() {
         refuse(
             sentence!("{node} already has a DRBD resource named {name}", node, name),
-            sentence!("Choose another name, or remove the resource from /etc/drbd.d."),
+            sentence!("Choose another name, or remove the existing DRBD resource from /etc/drbd.d."),
         );
     }
     if storage.addresses.is_empty() {
         refuse(
             sentence!("The cluster address of {node} is unknown", node),
-            sentence!("Start the cluster on {node}. If it is running, upgrade ricci there.", node),
+            sentence!(
+                "Start the cluster software on {node}. If it is already running, upgrade ricci on that node.",
+                node
+            ),
         );
     }
     findings
@@ -117,7 +123,11 @@ fn check_domain(new: &NewDrbd, conf: &Conf) -> Option<Finding> {
     (new.disks.len() == 2).then(|| {
         error(
             Some(node),
-            sentence!("{service} can run on {node}, which gets no replica of the data", service, node),
+            sentence!(
+                "{service} is allowed to run on {node}, but that node will not have a replica of the data",
+                service,
+                node
+            ),
             sentence!("Assign the service to a restricted failover domain that contains only the two DRBD nodes."),
         )
     })
@@ -143,11 +153,14 @@ pub(super) fn check_split_brain(
         ),
         Some((_, copy)) if copy.primary => (
             sentence!("{node} is using the DRBD resource {name}", node, name),
-            sentence!("Disable its service first, or discard the changes of the other node."),
+            sentence!(
+                "First disable the service that uses the DRBD resource, or discard the changes of the other node \
+                 instead."
+            ),
         ),
         Some(_) if confirm != Some(node.as_str()) => (
             sentence!("All changes to {name} on {node} since the split will be lost", name, node),
-            sentence!("To discard them, confirm with the name of the node: {node}", node),
+            sentence!("To discard the changes made on {node}, confirm by entering the name of the node: {node}", node),
         ),
         Some(_) => return None,
     };

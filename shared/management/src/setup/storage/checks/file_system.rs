@@ -14,11 +14,11 @@ pub(super) fn check_disk(node: &NodeName, storage: &NodeStorage, id: &str) -> Op
     let (text, remedy) = match storage.disk(id) {
         None => (
             sentence!("{node} does not see the disk {id}", node, id),
-            sentence!("Log in to its iSCSI target on all nodes, or connect the disk to {node}.", node),
+            sentence!("Make all nodes log in to the disk's iSCSI target, or connect the disk to {node}.", node),
         ),
         Some(disk) if !disk.users.is_empty() => (
             sentence!("The disk {id} is in use on {node}: {users}", id, node, users = disk.users.join(", ")),
-            sentence!("Stop the programs that use it, then try again."),
+            sentence!("Stop the programs that use the disk, then try again."),
         ),
         Some(_) if storage.sbd_disk(id).is_some_and(|disk| disk.watched.is_some()) => (
             sentence!("The disk {id} is in use on {node}: {users}", id, node, users = "sbd"),
@@ -40,7 +40,7 @@ pub(super) fn check_content(id: &str, content: &[String], may_erase: bool) -> Op
         error(
             None,
             sentence!("The disk {id} contains data: {content}", id, content = content.join(", ")),
-            sentence!("To erase it, confirm with the ID of the disk: {id}", id),
+            sentence!("To erase the disk, confirm by entering its ID: {id}", id),
         )
     })
 }
@@ -50,7 +50,7 @@ pub(super) fn check_fstab(node: &NodeName, storage: &NodeStorage, mountpoint: &s
         error(
             Some(node),
             sentence!("{mountpoint} is in /etc/fstab of {node}", mountpoint, node),
-            sentence!("Remove it from /etc/fstab: the cluster mounts it."),
+            sentence!("Remove the entry from /etc/fstab, because the cluster mounts this file system itself."),
         )
     })
 }
@@ -106,6 +106,8 @@ pub(super) fn check_nesting(conf: &Conf, mountpoint: &str, own: Option<&ServiceN
     Some(error(
         None,
         sentence!("{mountpoint} overlaps {other}, which {service} mounts", mountpoint, other, service),
-        sentence!("Choose a mount point that is neither above nor below it."),
+        sentence!(
+            "Choose a mount point that is neither a parent directory nor a subdirectory of the existing mount point."
+        ),
     ))
 }

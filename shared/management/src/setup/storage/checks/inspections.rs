@@ -53,12 +53,15 @@ fn check_mount_point(&NodeInspection { node, subjects, found, .. }: &NodeInspect
         MountPoint::HasFiles => Some(warning(
             Some(node),
             sentence!("The new file system hides the files in {mountpoint} on {node}", mountpoint, node),
-            sentence!("If you need them, move them away first, and copy them to the new file system afterwards."),
+            sentence!(
+                "If you need the files that are now in the mount point, move them away first, and copy them to \
+                 the new file system afterwards."
+            ),
         )),
         MountPoint::Mounted => Some(error(
             Some(node),
             sentence!("Another file system is mounted at {mountpoint} on {node}", mountpoint, node),
-            sentence!("Unmount it, or choose another mount point."),
+            sentence!("Unmount the other file system, or choose another mount point."),
         )),
         MountPoint::NotADirectory => Some(error(
             Some(node),
@@ -70,7 +73,7 @@ fn check_mount_point(&NodeInspection { node, subjects, found, .. }: &NodeInspect
         error(
             Some(node),
             sentence!("systemd on {node} mounts {mountpoint} with the unit {unit}", node, mountpoint, unit),
-            sentence!("Disable and remove the unit: the cluster mounts the file system."),
+            sentence!("Disable and remove the systemd mount unit, because the cluster mounts this file system itself."),
         )
     });
     content.into_iter().chain(unit).collect()
@@ -82,21 +85,29 @@ fn check_disk(&NodeInspection { node, subjects, found, .. }: &NodeInspection<'_>
         error(
             Some(node),
             sentence!("The disk {id} is in /etc/fstab of {node} as {source}", id, node, source),
-            sentence!("Remove it from /etc/fstab, or {node} will not boot.", node),
+            sentence!("Remove the disk's entry from /etc/fstab; otherwise {node} will not boot.", node),
         )
     });
     let users = (!found.users.is_empty()).then(|| {
         error(
             Some(node),
             sentence!("The disk {id} is in use on {node}: {users}", id, node, users = found.users.join(", ")),
-            sentence!("Stop the programs that use it, and unmount any file system or pool that it is part of."),
+            sentence!(
+                "Stop the programs that use the disk, and unmount any file system or storage pool that the disk \
+                 is part of."
+            ),
         )
     });
     let mounted = found.marked_mounted.as_ref().map(|device| {
         error(
             Some(node),
             sentence!("The disk {id} is mounted on another machine, or was not unmounted cleanly", id),
-            sentence!("Unmount it there. If no machine uses it, run on {node}: wipefs -a {device}", node, device),
+            sentence!(
+                "Unmount the disk on the other machine. If no machine uses the disk, you can erase it instead; \
+                 run on {node}: wipefs -a {device}",
+                node,
+                device
+            ),
         )
     });
     fstab.into_iter().chain(users).chain(mounted).collect()
@@ -120,14 +131,18 @@ fn check_failover(&NodeInspection { node, subjects, found, .. }: &NodeInspection
         warning(
             Some(node),
             sentence!("{node} waits {seconds} s for the disk {id} when the iSCSI connection fails", node, seconds, id),
-            sentence!("Set node.session.timeo.replacement_timeout to 20 with iscsiadm, then log in again."),
+            sentence!(
+                "Set node.session.timeo.replacement_timeout to 20 with iscsiadm, then log in to the iSCSI target \
+                 again."
+            ),
         )
     });
     let multipath = found.multipath_queues.then(|| {
         warning(
             Some(node),
             sentence!(
-                "multipath on {node} queues I/O when the disk {id} is lost, so its service cannot stop",
+                "multipath on {node} queues I/O when the disk {id} is unreachable, so the service that uses \
+                     the disk would be unable to stop",
                 node,
                 id
             ),

@@ -10,7 +10,8 @@ pub(super) fn check_portal(node: &NodeName, storage: &NodeStorage, portal: &str,
     let mut sessions = storage.sessions.iter().filter(|session| session.target == target);
     let other = &sessions.find(|session| session.is_at(portal) == Some(false))?.portal;
     let text = sentence!(
-        "{node} is already logged in to {target} through {other}; using a second portal requires multipath",
+        "{node} is already logged in to the iSCSI target {target} through the portal {other}; using a second \
+             portal requires multipath",
         node,
         target,
         other
@@ -23,7 +24,7 @@ pub(super) fn compare(node: &NodeName, storage: &NodeStorage, portal: &str, targ
     sessions.all(|session| session.is_at(portal) == Some(false)).then(|| {
         error(
             Some(node),
-            sentence!("{node} is not logged in to {target}", node, target),
+            sentence!("{node} is not logged in to the iSCSI target {target}", node, target),
             sentence!("Find the cause on {node} with: journalctl -u iscsid", node),
         )
     })

@@ -152,7 +152,7 @@ pub(crate) fn check_hostnames(known: &StorageByNode<'_>) -> Vec<Finding> {
             error(
                 Some(node),
                 sentence!("The host name of {node} is not unique: {name}", node, name),
-                sentence!("Set it with: hostnamectl set-hostname {node}", node),
+                sentence!("Set a unique host name with: hostnamectl set-hostname {node}", node),
             )
         })
         .collect()
@@ -168,8 +168,8 @@ fn check_initiator(node: &NodeName, storage: &NodeStorage, before: &StorageByNod
             Some(node),
             sentence!("{node} has the same iSCSI initiator name as {other}", node, other),
             sentence!(
-                "Log out of all targets on {node} with: iscsiadm -m node -u. The node is then given a unique \
-                     initiator name.",
+                "Log out of all iSCSI targets on {node} with: iscsiadm -m node -u. The node is then given a \
+                     unique initiator name.",
                 node
             ),
         )

@@ -331,7 +331,10 @@ fn each_condition_for_drbd_has_a_finding() {
         assert_eq!(texts(&plan, &nodes), [expected]);
     }
     let findings = check(&plan, &nodes_with_local_disks(), &conf::load(&with_third_node(CONF)).conf.unwrap());
-    assert_eq!(findings[0].text.to_string(), "service:web can run on node3, which gets no replica of the data");
+    assert_eq!(
+        findings[0].text.to_string(),
+        "service:web is allowed to run on node3, but that node will not have a replica of the data"
+    );
 }
 
 #[test]
@@ -387,7 +390,9 @@ fn clustered_group_is_converted_if_all_nodes_see_it_and_its_name_is_confirmed() 
     of(&mut nodes, 0).clustered_groups = vec!["old".into()];
     assert_eq!(texts(&convert("old"), &nodes), ["node2 sees no clustered volume group named old"]);
     of(&mut nodes, 1).clustered_groups = vec!["old".into()];
-    assert!(texts(&convert("yes"), &nodes)[0].starts_with("Converting old damages its data if"));
+    assert!(
+        texts(&convert("yes"), &nodes)[0].starts_with("If a node of the old cluster still uses the volume group old,")
+    );
     assert_eq!(texts(&convert("old"), &nodes).len(), 0);
 }
 
@@ -482,7 +487,10 @@ fn second_portal_needs_multipath_and_a_session_of_its_own() {
     assert_eq!(remedies(&log_in(), &nodes), ["Start multipath on node2 with: mpathconf --enable --with_multipathd y"]);
     of(&mut nodes, 1).multipath_running = Some(true);
     assert_eq!(remedies(&log_in(), &nodes).len(), 0);
-    assert_eq!(compare(&log_in(), &nodes)[0].text.to_string(), "node2 is not logged in to iqn.2026-01.org:disk");
+    assert_eq!(
+        compare(&log_in(), &nodes)[0].text.to_string(),
+        "node2 is not logged in to the iSCSI target iqn.2026-01.org:disk"
+    );
     of(&mut nodes, 1).sessions.push(session("10.0.0.3:3260"));
     assert_eq!(compare(&log_in(), &nodes), []);
 }

@@ -46,14 +46,17 @@ pub(super) fn check_new(plan: &Plan, known: &StorageByNode<'_>, conf: &Conf) -> 
         findings.push(error(
             None,
             sentence!("{file_system} can be mounted on only one node at a time", file_system = file_system.name()),
-            sentence!("Choose the service that uses the volume, or GFS2 as the file system."),
+            sentence!(
+                "Choose the service that will use the volume. To mount the volume on all nodes instead, choose \
+                 GFS2 as the file system."
+            ),
         ));
     }
     if *mmp && *file_system != FileSystem::Ext4 {
         findings.push(error(
             None,
             sentence!("{file_system} has no multiple mount protection", file_system = file_system.name()),
-            sentence!("Choose ext4, or turn the protection off."),
+            sentence!("Choose ext4, or turn off multiple mount protection."),
         ));
     }
     findings.extend(check_fencing(conf));
@@ -92,7 +95,10 @@ fn lacks_copies(node: &NodeName) -> Finding {
     error(
         Some(node),
         sentence!("{node} runs an older release, which cannot mount a new GFS2 volume on all nodes", node),
-        sentence!("Upgrade {node} first, or choose the service that uses the volume.", node),
+        sentence!(
+            "Upgrade {node} first, or assign the volume to one service instead of mounting it on all nodes.",
+            node
+        ),
     )
 }
 
@@ -122,7 +128,7 @@ fn inactive(group: &str, volume: &str) -> Finding {
     error(
         None,
         sentence!("The volume {group}/{volume} is not active on any node", group, volume),
-        sentence!("Start the service that uses it, then try again."),
+        sentence!("Start the service that uses the volume, then try again."),
     )
 }
 
@@ -145,7 +151,11 @@ pub(super) fn check_growth(group: &str, volume: &str, add_mb: u64, known: &Stora
             vec![error(
                 None,
                 sentence!("The volume {group}/{volume} is active on several nodes: {nodes}", group, volume, nodes),
-                sentence!("Deactivate it on the nodes where its service does not run: vgchange -an {group}", group),
+                sentence!(
+                    "Deactivate the volume group on every node except the one that runs its service: vgchange -an \
+                     {group}",
+                    group
+                ),
             )]
         }
     }
@@ -176,7 +186,7 @@ pub(super) fn check_conversion(
             findings.push(error(
                 Some(node),
                 sentence!("{node} sees no clustered volume group named {group}", node, group),
-                sentence!("Log in to its iSCSI target on all nodes, or connect the disk to {node}.", node),
+                sentence!("Make all nodes log in to the disk's iSCSI target, or connect the disk to {node}.", node),
             ));
         }
         if shared {
@@ -186,7 +196,11 @@ pub(super) fn check_conversion(
     if confirm != Some(group) {
         findings.push(error(
             None,
-            sentence!("Converting {group} damages its data if a node of the old cluster still uses it", group),
+            sentence!(
+                "If a node of the old cluster still uses the volume group {group}, converting the group will \
+                 damage its data",
+                group
+            ),
             sentence!("Stop the old cluster, then confirm with the name of the volume group: {group}", group),
         ));
     }

@@ -60,7 +60,11 @@ impl Resource {
             }
             Condition::Outdated => sentence!("The data may be outdated. The service cannot start on this node."),
             Condition::Disconnected => {
-                sentence!("Disconnected, usually after a split brain. {size} changed on this node.", size)
+                sentence!(
+                    "DRBD is disconnected from the other node, which usually follows a split brain. {size} of \
+                     data has changed on this node.",
+                    size
+                )
             }
             Condition::DiskFailed => {
                 sentence!("The disk has failed. Replace it, then run: drbdadm attach {name}", name = self.name)

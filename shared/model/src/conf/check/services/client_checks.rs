@@ -26,11 +26,21 @@ fn check_places(ctx: &mut Context<'_>) {
             let parent = document.parent(element).unwrap_or(rm);
             if !matches!(document.name(parent), "service" | "vm") || document.parent(parent) != Some(rm) {
                 let text = sentence!("a client check cannot be inside <{parent}>", parent = document.name(parent));
-                ctx.error(RULE, document.place(element), text, "move it directly under a <service> in <rm>");
+                ctx.error(
+                    RULE,
+                    document.place(element),
+                    text,
+                    "move the client check directly under a <service> in <rm>",
+                );
             }
             if let Some(child) = document.children(element).next() {
                 let text = sentence!("a client check cannot contain <{element}>", element = document.name(child));
-                ctx.error(RULE, document.place(child), text, "move it directly under a <service> in <rm>");
+                ctx.error(
+                    RULE,
+                    document.place(child),
+                    text,
+                    "move the client check directly under a <service> in <rm>",
+                );
             }
         }
     }
@@ -43,7 +53,12 @@ fn check_services(ctx: &mut Context<'_>) {
         let mut elements: Vec<ElementId> = document.children_named(element, ELEMENT).collect();
         if let Some(one) = elements.get(CHECKS_MAX) {
             let text = sentence!("a service can have at most {max} client checks", max = CHECKS_MAX);
-            ctx.error(RULE, document.place(*one), text, "remove client checks that test the same server");
+            ctx.error(
+                RULE,
+                document.place(*one),
+                text,
+                "if several client checks test the same server, keep only one of them",
+            );
         }
         elements.retain(|check| check_type(ctx, *check));
         if elements.is_empty() {

@@ -73,7 +73,10 @@ fn check_needs(ctx: &mut Context<'_>) {
                 name = service.name,
                 needed
             );
-            let hint = sentence!("correct the name, or use depend for a service that runs on one node");
+            let hint = sentence!(
+                "correct the name in the needs attribute; to depend on a service that runs on only one node, use \
+                 the depend attribute instead"
+            );
             ctx.error("unknown-reference", place, text, hint);
         }
         let is_database = |needed: &&ServiceName| conf.services_with_database().contains(*needed);

@@ -47,7 +47,8 @@ impl Mount {
         match &self.folder {
             Some(name) => {
                 sentence!(
-                    "the files of {service} stay in the folder {name}, but will no longer be available at {path}",
+                    "the files of {service} stay in the replicated folder {name}, but will no longer be \
+                         available at {path}",
                     service,
                     name,
                     path
@@ -114,8 +115,8 @@ pub fn check_data(old: &LoadedConf, new: &LoadedConf) -> Vec<Finding> {
         if let Some(left) = successor.and_then(|it| leaves_store(service, it)) {
             let text = sentence!("The volumes of {name} are in {path}", name = left.project, path = left.data_folder());
             let hint = sentence!(
-                "keep the store attribute. If you have already moved the volumes yourself, set \
-                     data_generation=\"{number}\" in the service",
+                "keep the store attribute, which points to the folder with the container volumes. If you have \
+                     already moved the volumes yourself, set data_generation=\"{number}\" in the service",
                 number = active.saturating_add(1)
             );
             report("store-dropped", Severity::Error, text, hint);
@@ -144,7 +145,12 @@ pub fn check_data(old: &LoadedConf, new: &LoadedConf) -> Vec<Finding> {
             if is_dropped && successor.is_some() && has.iter().all(|other| other.path != mount.path) {
                 report("folder-dropped", Severity::Error, text, hint.clone());
             } else {
-                report("data-unused", Severity::Warning, text, sentence!("nothing is deleted; see: ccs --lsstorage"));
+                report(
+                    "data-unused",
+                    Severity::Warning,
+                    text,
+                    sentence!("no files are deleted; to list the storage, run: ccs --lsstorage"),
+                );
             }
         }
     }

@@ -229,7 +229,13 @@ fn conflict(conf: &Conf, service: &Service) -> Option<(Sentence, Sentence)> {
     let mut earlier = conf.services.iter().take_while(|other| other.name != *name);
     let other = &earlier.find(|other| has_port(other) && shares_node(other))?.name;
     let text = sentence!("the databases of {name} and {other} both use port {port}", name, other, port = database.port);
-    Some((text, sentence!("set another port, or use failover domains without a common node")))
+    Some((
+        text,
+        sentence!(
+            "give one of the databases another port, or put the two services in failover domains that have no node in \
+         common"
+        ),
+    ))
 }
 
 #[cfg(test)]

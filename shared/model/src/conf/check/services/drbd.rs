@@ -46,7 +46,7 @@ fn check_devices(ctx: &mut Context<'_>) {
                          file system is mounted",
                     name
                 );
-                ctx.warning("drbd-device", place, text, "move it into a <drbd> resource");
+                ctx.warning("drbd-device", place, text, "move the file system resource into a <drbd> resource");
             }
             None => {}
         }

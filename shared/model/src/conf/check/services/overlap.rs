@@ -32,7 +32,7 @@ fn check_overlap(ctx: &mut Context<'_>) {
                 parent = parent.name
             );
             let hint = sentence!(
-                "move the resource out of {parent} to the same level, or remove __overlap",
+                "move the resource out of {parent} so that both are at the same level, or remove __overlap",
                 parent = parent.name
             );
             ctx.warning("overlap-ignored", place, text, hint);

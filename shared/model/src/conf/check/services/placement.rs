@@ -101,7 +101,8 @@ fn check_services(ctx: &mut Context<'_>) {
         if service.copies && (fences || is_placed_by_rules(conf, service)) {
             let text =
                 sentence!("{name} runs on every node and cannot have placement rules other than <require>", name);
-            let hint = sentence!("remove copies, or use a failover domain instead of the rules");
+            let hint =
+                sentence!("remove the copies attribute, or use a failover domain instead of the placement rules");
             ctx.error("copies-invalid", document.attribute_place(element, "copies"), text, hint);
         } else if let Some(node) = unfenced.filter(|_| fences) {
             let text =
@@ -211,7 +212,10 @@ fn check_together(ctx: &mut Context<'_>) {
             let (text, hint) = if !seen.insert(name) {
                 (sentence!("{name} is in more than one <together>", name), sentence!("merge the rules into one"))
             } else if service.exclusive > 0 {
-                (sentence!("{name} is exclusive and cannot share a node", name), sentence!("remove it from the rule"))
+                (
+                    sentence!("{name} is exclusive and cannot share a node", name),
+                    sentence!("remove the exclusive service from the <together> rule"),
+                )
             } else if service.database.is_some() {
                 let text = sentence!(
                     "{name} contains a replicated database, so it cannot move together with other services",
@@ -286,7 +290,12 @@ fn check_nodes_suffice(ctx: &mut Context<'_>) {
         for unmet in service.rules.prefer.iter().filter(|it| !conf.nodes.iter().any(|node| homes.may_meet(node, it))) {
             let text =
                 sentence!("{name} prefers nodes with {condition}, but no node matches", name, condition = unmet.text());
-            ctx.warning("rule-unmet", document.place(element), text, sentence!("set the attribute on a node"));
+            ctx.warning(
+                "rule-unmet",
+                document.place(element),
+                text,
+                sentence!("give at least one node a matching node attribute"),
+            );
         }
     }
     for kind in [APART, TOGETHER] {

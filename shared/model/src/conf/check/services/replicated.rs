@@ -30,7 +30,12 @@ fn check_replicated(ctx: &mut Context<'_>) {
             ctx.error("replicated-invalid", place("primaries"), text, "set copies=\"all\" for the service");
         } else if owner.copies && !promotes_all(resource) {
             let text = sentence!("{name} has one primary, but {service} runs on every node", name, service);
-            ctx.error("replicated-invalid", place("primaries"), text, "remove copies, or set primaries=\"all\"");
+            ctx.error(
+                "replicated-invalid",
+                place("primaries"),
+                text,
+                "remove the copies attribute from the service, or set primaries=\"all\" on the resource",
+            );
         }
         if resource.isolation.overlaps {
             let text = sentence!("{name} already runs on every node; __overlap has no effect", name);
@@ -43,14 +48,22 @@ fn check_replicated(ctx: &mut Context<'_>) {
                 service,
                 name
             );
-            ctx.error("replicated-invalid", place("name"), text, "move one of them to another service");
+            ctx.error(
+                "replicated-invalid",
+                place("name"),
+                text,
+                "move either the database or the replicated resource to another service",
+            );
         }
         let instance = instance(resource);
         let longest = AttributeChange { scope: Scope::Cluster, name: ban_name(instance), value: None };
         let named_by = if resource.attributes.contains_key(INSTANCE) { INSTANCE } else { "name" };
         if longest.check().is_err() || instance.contains(':') {
-            let text =
-                sentence!("the name {name} cannot be used, because the agent builds attribute names from it", name);
+            let text = sentence!(
+                "the name {name} cannot be used, because the agent makes it part of attribute names, which \
+                     allow only certain characters and a limited length",
+                name
+            );
             ctx.error("name-invalid", place(named_by), text, "use letters, digits, \"-\", \"_\" and \".\"");
         } else if let Some(other) = first_users.insert(instance, service) {
             let text = sentence!("{other} already has a promotable resource with the name {instance}", other, instance);

@@ -90,7 +90,10 @@ fn check_kinds(ctx: &mut Context<'_>) {
                 "nesting-forbidden",
                 ctx.document.place(element),
                 text,
-                sentence!("move it directly under <rm> and use depend=\"{name}:…\"", name),
+                sentence!(
+                    "move the nested element directly under <rm>, and refer to it with depend=\"{name}:…\"",
+                    name
+                ),
             );
             continue;
         }
@@ -137,8 +140,8 @@ fn check_primary_names(ctx: &mut Context<'_>) {
                 line = ctx.document.place(*first).line
             );
             let hint = sentence!(
-                "change the {attribute} of one of them; to use one resource twice, define it in <resources> and use \
-                    ref=\"{name}\"",
+                "change the {attribute} of one of the two resources; to use the same resource twice, define \
+                     it in <resources> and refer to it with ref=\"{name}\"",
                 attribute,
                 name
             );
@@ -169,7 +172,7 @@ fn check_references(ctx: &mut Context<'_>) {
                     name,
                     line = ctx.document.place(*other).line
                 ),
-                "move the definition to <resources> and use ref in both places".into(),
+                "define the resource once in <resources>, and refer to it with ref=\"…\" in both places".into(),
             ),
             None => {
                 let of_kind =
@@ -192,8 +195,12 @@ fn check_attributes_of_references(ctx: &mut Context<'_>) {
         }
         for (name, _) in ctx.document.attributes(element) {
             if name != "ref" && !name.starts_with("__") {
-                let text = sentence!("{name} has no effect together with ref", name);
-                let hint = "set it in <resources>, or define the resource here without ref";
+                let text = sentence!(
+                    "the attribute {name} has no effect on an element that refers to a resource with ref",
+                    name
+                );
+                let hint = "set the attribute in the resource's definition in <resources>, or define the resource here \
+                     instead of using ref";
                 ctx.warning("attribute-ignored", ctx.document.attribute_place(element, name), text, hint);
             }
         }
@@ -229,7 +236,8 @@ fn check_unique_values(ctx: &mut Context<'_>) {
                         other
                     ),
                     _ => sentence!(
-                        "two resources of type {kind} cannot use the same value; define one in <resources> and use ref",
+                        "two resources of type {kind} cannot use the same value; define the resource once in \
+                             <resources>, and refer to it with ref=\"…\"",
                         kind
                     ),
                 };
@@ -396,7 +404,11 @@ fn check_attribute(
         None => {
             let known = row.attributes.iter().map(|attribute| attribute.name);
             let text = sentence!("unknown attribute {name} of <{element}>; it has no effect", name, element = row.name);
-            let hint = ctx.suggest("remove it, or use <ocf> to pass any parameter to an agent", name, known);
+            let hint = ctx.suggest(
+                "remove the attribute, or use an <ocf> resource, which passes any parameter to its resource agent",
+                name,
+                known,
+            );
             ctx.warning("attribute-unknown", place(), text, hint);
         }
     }
@@ -405,7 +417,8 @@ fn check_attribute(
 fn check_kind_notes(ctx: &mut Context<'_>) {
     for element in defining(ctx) {
         if let Some(note) = mapping::kind(ctx.document.name(element)).and_then(|kind| kind.note) {
-            let text = sentence!("<{element}> differs from RHEL 6", element = ctx.document.name(element));
+            let text =
+                sentence!("<{element}> works differently than it did in RHEL 6", element = ctx.document.name(element));
             ctx.info("kind-note", ctx.document.place(element), text, note);
         }
     }
@@ -418,7 +431,12 @@ fn check_nesting(ctx: &mut Context<'_>) {
         let kind = ctx.document.name(element);
         if parent_kind == "vm" {
             let text = sentence!("a virtual machine cannot contain <{kind}>", kind);
-            ctx.error("nesting-forbidden", ctx.document.place(element), text, "move it to a separate service");
+            ctx.error(
+                "nesting-forbidden",
+                ctx.document.place(element),
+                text,
+                "move the resource out of the virtual machine into a separate service",
+            );
         } else if start_order::is_forbidden_child(parent_kind, kind) {
             let text = sentence!("<{kind}> is not allowed inside <{parent_kind}>", kind, parent_kind);
             ctx.error(
@@ -439,7 +457,12 @@ fn check_definitions_have_no_children(ctx: &mut Context<'_>) {
                 "<{element}> inside a definition in <resources> has no effect",
                 element = ctx.document.name(child)
             );
-            ctx.warning("no-effect", ctx.document.place(child), text, "move it to the service that uses the resource");
+            ctx.warning(
+                "no-effect",
+                ctx.document.place(child),
+                text,
+                "move the nested element into the service that uses the resource",
+            );
         }
     }
 }
@@ -476,7 +499,12 @@ fn check_isolation(ctx: &mut Context<'_>) {
         if ctx.text(service, "__independent_subtree").is_some_and(|value| value != "0") {
             let text = sentence!("__independent_subtree has no effect on a service");
             let place = ctx.document.attribute_place(service, "__independent_subtree");
-            ctx.info("isolation-ignored", place, text, "set it on a resource instead");
+            ctx.info(
+                "isolation-ignored",
+                place,
+                text,
+                "set __independent_subtree on one of the resources of the service instead",
+            );
         }
     }
 }
@@ -532,20 +560,28 @@ fn report_shared_use(ctx: &mut Context<'_>, thing: &FootprintItem, first: &Locat
             sentence!("{service} and {other} mount different file systems at {path}", service, other, path)
         }
         FootprintItem::Server { agent, .. } => {
-            sentence!("the {agent} servers of {service} and {other} use the same files", agent, service, other)
+            sentence!(
+                "the {agent} servers of {service} and {other} would conflict, because they share configuration \
+                 files, PID files or directories",
+                agent,
+                service,
+                other
+            )
         }
         FootprintItem::Export { .. } => return,
     };
     let place = ctx.document.place(second.element);
     if thing.is_for_one_node() {
         let hint = sentence!(
-            "use it in only one of the services; as long as {service} is enabled, {other} will not start",
+            "use this resource in only one of the two services; as long as {service} is enabled, {other} will \
+                 not start",
             other,
             service
         );
         ctx.error("shared-by-services", place, text, hint);
     } else {
-        let hint = "they cannot run on the same node; use separate configuration files, PID files and directories";
+        let hint = "the two services cannot run on the same node until each has its own configuration files, PID files \
+             and directories";
         ctx.warning("same-files", place, text, hint);
     }
 }
@@ -556,7 +592,12 @@ fn report_used_twice(ctx: &mut Context<'_>, thing: &FootprintItem, first: &Locat
     let is_reference = ctx.document.attribute(second.element, "ref").is_some();
     match thing {
         FootprintItem::Server { agent, .. } => {
-            let text = sentence!("two {agent} servers of {service} use the same files", agent, service);
+            let text = sentence!(
+                "two {agent} servers of {service} would conflict, because they share configuration files, PID \
+                 files or directories",
+                agent,
+                service
+            );
             ctx.warning("same-files", place, text, "use separate configuration files, PID files and directories");
         }
         // Duplicate definitions are reported by the uniqueness rule, except for different notations of an address.
@@ -565,7 +606,12 @@ fn report_used_twice(ctx: &mut Context<'_>, thing: &FootprintItem, first: &Locat
         {
             let (kind, name) = first.resource.name.0.split_once(':').unwrap_or_default();
             let text = sentence!("{kind} {name} is used more than once in {service}", kind, name, service);
-            ctx.warning("used-twice", place, text, "use it once, as the parent of all resources that need it");
+            ctx.warning(
+                "used-twice",
+                place,
+                text,
+                "list the resource only once, and nest all resources that need it inside it",
+            );
         }
         _ => {}
     }
@@ -684,7 +730,13 @@ fn check_scripts(ctx: &mut Context<'_>) {
         let Some(file) = ctx.text(element, "file").filter(|file| file.contains(char::is_whitespace)) else { continue };
         let text = sentence!("file=\"{file}\" contains a space", file);
         let place = ctx.document.attribute_place(element, "file");
-        ctx.warning("script-arguments", place, text, "enter only the path; the cluster adds start, stop or status");
+        ctx.warning(
+            "script-arguments",
+            place,
+            text,
+            "enter only the script's path, without arguments; the cluster adds the argument start, stop or status \
+             itself",
+        );
     }
 }
 

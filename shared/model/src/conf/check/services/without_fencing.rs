@@ -27,7 +27,10 @@ fn check_services(ctx: &mut Context<'_>) {
             && let Some(why) = conf.why_fencing_is_required(service)
         {
             let text = sentence!("{name} cannot fail over without fencing: {why}", name, why);
-            let hint = sentence!("remove the cause, or remove require_fencing and give each node a fence method");
+            let hint = sentence!(
+                "change the service so that it no longer needs fencing, or remove require_fencing and give each \
+                 node a fence method"
+            );
             ctx.error("fencing-required", place, text, hint);
         }
     }

@@ -132,7 +132,10 @@ impl Problem {
             Self::NotHere { name } => sentence!("the setting {name} is not allowed in this part of the file", name),
             Self::Replaced { name } => sentence!("{name} is no longer supported", name),
             Self::Address { address } => {
-                sentence!("{address} is not the address of a virtual service", address = short(address))
+                sentence!(
+                    "{address} is not a valid address for a virtual service of the load balancer",
+                    address = short(address)
+                )
             }
             Self::Twice { address } => {
                 sentence!("the virtual service {address} exists twice", address = short(address))
@@ -158,12 +161,19 @@ impl Problem {
             Self::BlanksAfterValue { .. } => "remove the spaces",
             Self::Unquoted { .. } => "write the value in double quotes; it cannot contain #",
             Self::Remark { .. } => "begin comments with #",
-            Self::ServerTwice { .. } => "correct the address of one of them, or remove the line",
-            Self::Unknown { .. } => "check its spelling; ldirectord does not start with unknown settings",
-            Self::NotHere { .. } => "move it into or out of the section of a virtual service",
+            Self::ServerTwice { .. } => {
+                "correct the address of one of the two real servers, or remove the duplicate line"
+            }
+            Self::Unknown { .. } => {
+                "check the spelling of the setting; ldirectord does not start with unknown settings"
+            }
+            Self::NotHere { .. } => {
+                "move the setting to the right part of the file: either below a virtual= line, or among the \
+                 global settings"
+            }
             Self::Replaced { .. } => "use the settings checktimeout and negotiatetimeout instead",
             Self::Address { .. } => "use ADDRESS:PORT or the number of a firewall mark",
-            Self::Twice { .. } => "combine the two sections",
+            Self::Twice { .. } => "merge the two virtual= sections that have the same address",
             Self::Server { .. } => {
                 "write ADDRESS:PORT, then the forwarding method (gate, masq or ipip), then the weight"
             }

@@ -45,7 +45,10 @@ pub(super) fn check_new(new: &NewSbd, known: &StorageByNode<'_>, conf: &Conf) ->
         findings.push(warning(
             None,
             sentence!("Every node resets if the only SBD disk fails for {time} s", time = new.timeout_s),
-            sentence!("Use three disks on separate storage systems, unless all services need this storage anyway."),
+            sentence!(
+                "Use three SBD disks on separate storage systems. One disk is enough only if all services depend \
+                 on its storage system anyway."
+            ),
         ));
     }
     findings
@@ -66,7 +69,7 @@ fn check_settings(new: &NewSbd, conf: &Conf) -> Vec<Finding> {
     }
     if model::agents::sbd::has_other_watchdog_user(conf) {
         refuse(
-            sentence!("SBD needs the watchdog, but rgmanager uses it"),
+            sentence!("SBD needs the watchdog device for itself, but rgmanager already uses it"),
             sentence!("Remove the watchdog from the fence methods and from the settings of rgmanager first."),
         );
     }
@@ -115,8 +118,9 @@ fn check_node(new: &NewSbd, node: &NodeName, storage: &NodeStorage, paths: &[&st
                 node
             ),
             sentence!(
-                "Add another watchdog to the machine and blacklist the module iTCO_wdt. Or test it with sbd \
-                 test-watchdog, which resets the machine, and accept softdog."
+                "Add another watchdog device to the virtual machine, and blacklist the module iTCO_wdt. \
+                     Alternatively, test the built-in watchdog with sbd test-watchdog (this resets the machine), \
+                     and then choose to accept softdog."
             ),
         ));
     }
@@ -155,7 +159,7 @@ fn check_shared_disk(new: &NewSbd, id: &String, known: &StorageByNode<'_>, is_co
         ),
         (Some(_), Some(header)) if !is_configured && header.msgwait_s != msgwait_s(new.timeout_s) => refuse(
             sentence!("sbd already uses the disk {id} with a msgwait of {time} s", id, time = header.msgwait_s),
-            sentence!("Enter half of the msgwait time as the timeout."),
+            sentence!("Set the SBD timeout to half of the disk's msgwait time."),
         ),
         (Some(_), _) => {}
         (None, Some(_)) if is_configured => {}
@@ -220,10 +224,15 @@ fn check_use(node: &NodeName, sbd: &NodeSbd, used: &SbdUse<'_>) -> Vec<Finding> 
                 sentence!("Check the connection to the disk, and run on {node}: sbd -d {path} dump", node, path),
             ),
             Some(disk) if disk.slot(used.slot).is_none() => {
-                refuse(sentence!("{node} has no slot on {path}", node, path), set_up_again());
+                refuse(sentence!("{node} has no message slot on the SBD disk {path}", node, path), set_up_again());
             }
             Some(disk) if sbd.is_running && !watches_slot(disk, used.slot) => refuse(
-                sentence!("sbd on {node} does not read the slot {slot} on {path}", node, slot = used.slot, path),
+                sentence!(
+                    "sbd on {node} is not watching the message slot {slot} on the SBD disk {path}",
+                    node,
+                    slot = used.slot,
+                    path
+                ),
                 restart(),
             ),
             Some(_) => {}

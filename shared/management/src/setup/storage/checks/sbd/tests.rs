@@ -93,7 +93,7 @@ fn setup_is_refused_with_the_cause() {
     for (new, conf, expected) in [
         (NewSbd { disks: vec!["a".into(); 3], ..new() }, CONF, "SBD needs one disk or three different disks"),
         (NewSbd { timeout_s: 4, ..new() }, CONF, "4 s is not a valid timeout for SBD"),
-        (new(), &with_watchdog, "SBD needs the watchdog, but rgmanager uses it"),
+        (new(), &with_watchdog, "SBD needs the watchdog device for itself, but rgmanager already uses it"),
         (new(), &configured().replace("wwn-a", "wwn-b"), "The cluster already has the fence device sbd"),
     ] {
         assert_eq!(refusals(new, &nodes(false, |_| {}), conf), [expected]);
@@ -141,8 +141,8 @@ fn daemon_slots_and_timeouts_are_checked() {
         (|s| sbd(s).is_armed = false, "sbd on node2 has no watchdog"),
         (|s| sbd(s).watches_pacemaker = true, "sbd on node2 is configured for Pacemaker"),
         (|s| sbd(s).disks.clear(), "node2 cannot read an SBD header"),
-        (|s| sbd(s).disks[0].slots.truncate(1), "node2 has no slot"),
-        (|s| sbd(s).disks[0].watched = Some(0), "sbd on node2 does not read the slot node2"),
+        (|s| sbd(s).disks[0].slots.truncate(1), "node2 has no message slot"),
+        (|s| sbd(s).disks[0].watched = Some(0), "sbd on node2 is not watching the message slot node2"),
         (|s| sbd(s).disks[0].msgwait_s = 29, "msgwait on"),
         (|s| sbd(s).disks[0].msgwait_s = 45, "Fencing will always fail"),
     ];

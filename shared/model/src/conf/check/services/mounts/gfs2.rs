@@ -65,7 +65,8 @@ pub(super) fn check_exports(ctx: &mut Context<'_>) {
                 name,
                 service = other.service
             );
-            let hint = sentence!("mount it only in the NFS service, and access the files only through NFS");
+            let hint =
+                sentence!("mount the GFS2 file system only in the NFS service, and access its files only through NFS");
             ctx.warning("gfs2-nfs-shared", place, text, hint);
         } else if attribute(mount, "options").split(',').all(|option| option.trim() != "localflocks") {
             let text = sentence!(
