@@ -811,13 +811,14 @@ pub const ELEMENTS: &[Element] = &[
             attribute(
                 "knet_ping_interval",
                 Values::Milliseconds,
-                "How often corosync tests the link (default: a quarter of the token timeout). If you set it, \
-                     also set the ping timeout.",
+                "How often corosync tests the link. Default: a quarter of the token timeout, but at most 750 ms. \
+                 If you set it, also set the ping timeout.",
             ),
             attribute(
                 "knet_ping_timeout",
                 Values::Milliseconds,
-                "A link without a response within this time is considered down. Default: half of the token timeout.",
+                "A link without a response within this time is considered down. Default: half of the token \
+                 timeout; with a single link and a token timeout above 3 s, 1.5 s less than the token timeout.",
             ),
             number("knet_pong_count", "Number of consecutive responses before a link is considered up again.")
                 .default("2"),

@@ -62,6 +62,23 @@ fn with_a_token_of_250_ms_the_service_is_back_within_5_s_and_the_others_stay_tog
     watch.finish().unwrap();
 }
 
+/// The setup proposes this timeout for guests, which pause during a snapshot.
+#[test]
+fn with_a_token_of_15_s_a_pause_of_11_s_fences_nobody() {
+    let cluster = Cluster::boot(ClusterOptions { token_ms: 15_000, ..ClusterOptions::web(2) }).unwrap();
+    let owner = cluster.formed().unwrap();
+    let before = memberships(&cluster, owner);
+    for host in [1, 2] {
+        cluster.lab.pause(host).unwrap();
+        std::thread::sleep(Duration::from_secs(11));
+        cluster.lab.unhang(host).unwrap();
+        // Until the token would have timed out.
+        std::thread::sleep(Duration::from_secs(10));
+        assert_eq!(cluster.fencings().unwrap(), Vec::<String>::new(), "{}", cluster.log(3 - host));
+        assert_eq!(memberships(&cluster, owner), before, "{}", cluster.log(3 - host));
+    }
+}
+
 /// Long runs spread this many moves over their duration.
 const MOVES_MAX: u32 = 240;
 

@@ -28,6 +28,10 @@ const PONG_COUNT: u64 = 2;
 /// knet checks its links five times a second. With shorter times, a healthy link and its node are marked as down every
 /// few seconds.
 pub(in crate::conf) const PING_INTERVAL_MS_MIN: u64 = 200;
+/// What corosync derives from the default token timeout.
+const PING_INTERVAL_MS_MAX: u64 = 750;
+/// A single link is considered down this long before the token times out.
+const LONG_TOKEN_MARGIN_MS: u64 = 1500;
 /// corosync limits lines to 511 bytes; the rest is for the name and the indent.
 pub(in crate::conf) const VALUE_BYTES_MAX: usize = 400;
 /// corosync reads times as 32-bit numbers. Longer ones, above 49 days, are reduced to this.
@@ -157,12 +161,26 @@ fn render_totem(text: &mut String, conf: &Conf, options: &RenderOptions) {
         let _ = writeln!(text, "    link_mode: {}", conf.totem.link_mode.name());
     }
     for link in 0..links {
-        render_link(text, conf, u32::try_from(link).unwrap_or(0));
+        render_link(text, conf, u32::try_from(link).unwrap_or(0), links);
     }
     text.push_str("}\n");
 }
 
-fn render_link(text: &mut String, conf: &Conf, number: u32) {
+/// The default ping interval and timeout of a link. Up to the default token timeout they are corosync's own.
+///
+/// A link that is down drops the token until several pings have succeeded. With corosync's values and a long token
+/// timeout, a node that pauses for half of that timeout would therefore be fenced.
+fn default_pings_ms(token_ms: u64, pongs: u64, links: usize) -> (u64, u64) {
+    let interval = (token_ms / (pongs * 2)).min(PING_INTERVAL_MS_MAX);
+    let timeout = token_ms / pongs;
+    // Only a second link gains from an early timeout.
+    if links > 1 {
+        return (interval, timeout);
+    }
+    (interval, timeout.max(token_ms.saturating_sub(LONG_TOKEN_MARGIN_MS)))
+}
+
+fn render_link(text: &mut String, conf: &Conf, number: u32, links: usize) {
     let said = conf.totem.links.iter().find(|link| link.number == number).cloned().unwrap_or_default();
     let LinkSettings { priority, ping_interval_ms, ping_timeout_ms, pong_count, .. } = said;
     let port = port(conf, number);
@@ -175,7 +193,7 @@ fn render_link(text: &mut String, conf: &Conf, number: u32) {
     let pongs = pong_count.map(u64::from).filter(|count| *count > 0).unwrap_or(PONG_COUNT);
     let (interval, timeout) = match (ping_interval_ms, ping_timeout_ms) {
         (Some(interval), Some(timeout)) => (interval, timeout),
-        _ => (conf.totem.usual_token_ms() / (pongs * 2), conf.totem.usual_token_ms() / pongs),
+        _ => default_pings_ms(conf.totem.usual_token_ms(), pongs, links),
     };
     let interval = interval.clamp(PING_INTERVAL_MS_MIN, TIME_MS_LARGEST);
     let timeout = timeout.clamp(2 * PING_INTERVAL_MS_MIN, TIME_MS_LARGEST);
@@ -359,7 +377,8 @@ mod tests {
 
     #[test]
     fn ping_times_follow_the_token_and_are_never_shorter_than_knet_can_keep() {
-        for (token, interval, timeout) in [(250, 200, 400), (1000, 250, 500), (3000, 750, 1500)] {
+        for (token, interval, timeout) in [(250, 200, 400), (1000, 250, 500), (3000, 750, 1500), (15_000, 750, 13_500)]
+        {
             let nodes = "<clusternodes><clusternode name=\"x\" nodeid=\"1\"/></clusternodes>";
             let conf = conf(&format!("<totem token=\"{token}\"/>{nodes}"));
             let text = render_corosync_conf(&conf, &RenderOptions::default());
