@@ -375,6 +375,10 @@ fn compose_parameter(
             let address = value(resource, "address").ok_or_else(|| missing(resource, "address"))?;
             let (address, prefix) = split_address(address).map_err(|reason| invalid(resource, "address", reason))?;
             put("ip", address.to_owned());
+            if address.contains(':') {
+                // Otherwise the node connects to its peers from the floating IP, which their firewalls do not expect.
+                put("preferred_lft", "0".to_owned());
+            }
             if let Some(prefix) = prefix {
                 put("cidr_netmask", prefix.to_string());
             }

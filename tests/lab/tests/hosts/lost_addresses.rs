@@ -112,6 +112,29 @@ fn restart_of_networkd_costs_no_recovery_also_when_frozen() -> Result<()> {
     watch.finish().map(drop)
 }
 
+/// Firewalls and access lists admit the nodes by their own addresses.
+#[test]
+fn floating_addresses_are_never_the_source_of_the_nodes_connections() -> Result<()> {
+    let tree = format!("<ip address='{ADDRESS_V6}/64'/><ip address='{LABELED}/24'/>{WEB}");
+    let setup = format!(
+        "{ENABLE_IPV6}; ip address add fd77::1$(hostname | tr -cd 0-9)/64 dev eth0 nodad
+        sysctl net.ipv4.conf.eth0.promote_secondaries=1"
+    );
+    let cluster = &cluster_with(ClusterOptions::web(2), &setup, &[("web", &tree)]);
+    serves(cluster, 1, &[SERVICE_ADDRESS, LABELED])?;
+    let server = sh(cluster, 1, SERVER);
+    // Of two preferred addresses, the kernel would choose the one that is more like the destination.
+    shows(cluster, 1, "ip route get fd77::81", "src fd77::11 ");
+    // As networkd does it with `KeepConfiguration=static`.
+    sh(cluster, 1, "ip address del 10.77.0.11/24 dev eth0; ip address add 10.77.0.11/24 dev eth0");
+    shows(cluster, 1, "ip route get 10.77.0.12", "src 10.77.0.11 ");
+    serves(cluster, 1, &[SERVICE_ADDRESS, LABELED])?;
+    sh(cluster, 1, &format!("ip address del {ADDRESS_V6}/64 dev eth0"));
+    shows(cluster, 1, &format!("ip -o address show to {ADDRESS_V6}"), "deprecated");
+    ensure!(sh(cluster, 1, SERVER) == server, "the server was restarted: {}", cluster.log(1));
+    Ok(())
+}
+
 #[test]
 fn address_waits_for_the_own_one_stays_stopped_and_ends_a_fight() -> Result<()> {
     let cluster = &cluster_with(ClusterOptions::web(2), "", &[("web", WEB)]);
@@ -193,6 +216,8 @@ fn address_is_not_put_back_after_a_failover_without_fencing() -> Result<()> {
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse()?);
     sh(cluster, 1, "ip -4 address flush eth0");
     watch.wait_holder(2, SOON)?;
+    // A merge cancels a start that has not finished.
+    cluster.wait_owner(2, "web", 2, SOON)?;
     sh(cluster, 1, "ip address add 10.77.0.11/24 dev eth0");
     cluster.wait_members(1, &[1, 2], SOON)?;
     cluster.lab.wait_survives("Yes", SOON)?;

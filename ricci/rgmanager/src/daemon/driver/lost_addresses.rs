@@ -133,6 +133,21 @@ impl Driver {
         }
     }
 
+    /// Called when an address has appeared. Demoting one address can promote the next, whose turn comes with that event.
+    pub(super) fn demote_addresses(&mut self) {
+        let configured = &self.lost_addresses.configured;
+        let kept = BTreeSet::from_iter(configured.iter().filter(|it| self.is_kept_address(it.0)).map(|it| *it.1));
+        let floating = BTreeSet::from_iter(configured.values().copied());
+        let Some(Ok(present)) = (!kept.is_empty()).then(netlink::addresses) else { return };
+        for (address, watched) in self.lost_addresses.watched.iter_mut().filter(|it| kept.contains(it.0)) {
+            match watched.demote(&present, &floating) {
+                Ok(true) => tracing::info!("{address} had become the primary address of {}; set again", watched.link),
+                Ok(false) => {}
+                Err(error) => tracing::warn!("cannot make {address} a secondary address again: {error}"),
+            }
+        }
+    }
+
     /// Puts back every missing address that this node must have, and updates the alarms.
     pub(super) fn restore_addresses(&mut self) {
         let present = netlink::addresses().inspect_err(|error| tracing::warn!("cannot list the addresses: {error}"));

@@ -522,6 +522,7 @@ impl Driver {
             // The next status looks for duplicate addresses.
             LoopEvent::Appeared(Some(NodeChange::Address | NodeChange::Link) | None) => {
                 self.retry_addresses();
+                self.demote_addresses();
                 self.ask_service_link();
                 self.status_changes();
             }

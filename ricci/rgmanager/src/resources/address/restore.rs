@@ -116,6 +116,23 @@ impl WatchedAddress {
         None
     }
 
+    /// When a network manager sets the node's own IPv4 address again, the floating one takes its place as the primary
+    /// address, and becomes the source of the node's connections. Setting it anew puts it last. Returns whether it did.
+    pub(crate) fn demote(&mut self, present: &[OwnAddress], floating: &BTreeSet<IpAddr>) -> io::Result<bool> {
+        let Some(current) = present.iter().find(|it| it.address == self.saved.own.address) else { return Ok(false) };
+        let own = Vec::from_iter(present.iter().filter(|it| !floating.contains(&it.address)).cloned());
+        let now = Instant::now();
+        self.restored.retain(|at| now.duration_since(*at) < REPEATS_WITHIN);
+        let is_promoted = self.saved.own.is_secondary && current.has_secondaries(&own);
+        // The other half of the repeats is left for removals.
+        if !is_promoted || self.restored.len() >= REPEATS_MAX / 2 || !promotes_secondaries(&self.link) {
+            return Ok(false);
+        }
+        netlink::remove(current)?;
+        self.restored.push_back(now);
+        self.saved.restore(current.index).map(|()| true)
+    }
+
     pub(crate) fn note_absence(&mut self, failure: Option<Sentence>) {
         let since = self.absence.as_ref().map_or_else(Instant::now, |it| it.since);
         self.absence = Some(Absence { since, failure });
@@ -132,4 +149,10 @@ impl WatchedAddress {
         let mut current = present.iter().filter(|it| it.index == link.index).map(|it| it.address).filter(is_own);
         before.is_empty() || current.any(|address| !needs_subnet || is_near(&address))
     }
+}
+
+/// Otherwise the kernel removes the secondary addresses together with the primary one.
+fn promotes_secondaries(link: &str) -> bool {
+    let setting = |name: &str| std::fs::read_to_string(format!("/proc/sys/net/ipv4/conf/{name}/promote_secondaries"));
+    ["all", link].into_iter().any(|name| setting(name).is_ok_and(|value| value.trim() == "1"))
 }
