@@ -10,6 +10,22 @@
 %global _build_id_links none
 %global __os_install_post %{nil}
 
+# firewalld rejects its whole configuration if a zone names a service that does not exist. A removed package therefore
+# leaves a copy of a service that is in use, and a new installation deletes that copy.
+%define keep_firewalld_service() \
+if [ $1 -eq 0 ] && grep -qs 'service name="%1"' /etc/firewalld/zones/*.xml /etc/firewalld/policies/*.xml &&\
+    [ ! -e /etc/firewalld/services/%1.xml ]; then\
+    { cat /usr/lib/firewalld/services/%1.xml; echo '<!-- left by the package -->'; } >/etc/firewalld/services/%1.xml || :\
+fi\
+%{nil}
+# A reload drops the rules that are not permanent, so an upgrade does without it.
+%define add_firewalld_service() \
+if [ $1 -eq 1 ] && [ -x /usr/bin/firewall-cmd ]; then\
+    ! grep -qs 'left by the package' /etc/firewalld/services/%1.xml || rm -f /etc/firewalld/services/%1.xml\
+    firewall-cmd --reload --quiet || :\
+fi\
+%{nil}
+
 Name:           luci
 Version:        ${Version}
 Release:        ${Release}%{?dist}
@@ -227,17 +243,13 @@ getent passwd ricci >/dev/null ||
 if [ $1 -eq 1 ] && [ -x /usr/lib/systemd/systemd-update-helper ]; then
     /usr/lib/systemd/systemd-update-helper install-system-units luci.service || :
 fi
-if [ -x /usr/bin/firewall-cmd ]; then
-    firewall-cmd --reload --quiet || :
-fi
+%add_firewalld_service luci
 
 %post -n ricci
 if [ $1 -eq 1 ] && [ -x /usr/lib/systemd/systemd-update-helper ]; then
     /usr/lib/systemd/systemd-update-helper install-system-units ricci.service rgmanager.service || :
 fi
-if [ -x /usr/bin/firewall-cmd ]; then
-    firewall-cmd --reload --quiet || :
-fi
+%add_firewalld_service ricci
 
 %post -n heartbeat-compat
 # Not by a preset: the log is what the package is installed for.
@@ -267,16 +279,16 @@ fi
 if [ $1 -eq 1 ]; then
     %{_sbindir}/cluster-witness setup || :
 fi
-if [ -x /usr/bin/firewall-cmd ]; then
-    firewall-cmd --reload --quiet || :
-fi
+%add_firewalld_service cluster-witness
 
 %preun
+%keep_firewalld_service luci
 if [ $1 -eq 0 ] && [ -x /usr/lib/systemd/systemd-update-helper ]; then
     /usr/lib/systemd/systemd-update-helper remove-system-units luci.service || :
 fi
 
 %preun -n ricci
+%keep_firewalld_service ricci
 # rgmanager first: it moves the services to other nodes.
 if [ $1 -eq 0 ] && [ -x /usr/lib/systemd/systemd-update-helper ]; then
     /usr/lib/systemd/systemd-update-helper remove-system-units rgmanager.service || :
@@ -290,6 +302,7 @@ if [ $1 -eq 0 ] && [ -x /usr/lib/systemd/systemd-update-helper ]; then
 fi
 
 %preun -n cluster-witness
+%keep_firewalld_service cluster-witness
 # corosync-qnetd keeps running: clusters may still use it.
 if [ $1 -eq 0 ] && [ -x /usr/lib/systemd/systemd-update-helper ]; then
     /usr/lib/systemd/systemd-update-helper remove-system-units cluster-witness.socket || :

@@ -54,3 +54,15 @@ fn dnf_automatic_at_the_same_moment_takes_no_node_away() {
     assert_ne!(site.invocations("ricci"), riccis);
     assert!(NODES.iter().all(|host| PACKAGES.iter().all(|package| site.is_updated(*host, package))));
 }
+
+#[test]
+fn update_and_removal_of_the_package_leave_the_firewall_as_it_is() {
+    let site = Site::create(&ENTERPRISE_LINUX);
+    site.run(2, "firewall-cmd --permanent --add-service=ricci; firewall-cmd --add-port=8080/tcp");
+    site.run(2, "publish-updates; dnf --assumeyes upgrade ricci; firewall-cmd --query-port=8080/tcp");
+    assert!(site.is_updated(2, "ricci"));
+    site.run(2, "dnf --assumeyes --noautoremove remove ricci; systemctl restart firewalld");
+    site.run(2, "firewall-cmd --query-service=ricci");
+    site.run(2, "dnf --assumeyes install ricci; [ ! -e /etc/firewalld/services/ricci.xml ]");
+    site.run(2, "firewall-cmd --query-service=ricci");
+}
