@@ -111,7 +111,7 @@ async fn device_that_a_member_watches_is_not_queried_again() {
     let (cluster, now) = (app.cluster("alpha").await.expect("a cluster"), backend::clock::now_ms());
     let conf = app.known_conf(cluster.id).await.expect("read").expect("a configuration");
     let mut devices = Devices::new(&cluster, now);
-    for (state, shown) in [("silent", "does not respond to node2"), ("answered", NO_PROBLEMS)] {
+    for (state, shown) in [("silent", "does not respond to queries from node2"), ("answered", NO_PROBLEMS)] {
         let answer = |node: &model::conf::types::Node| json!({ "node": node.name, "method": node.methods[0].name, "devices": "pdu", "state": state, "by": "node2" });
         let fencing = serde_json::from_value(conf.nodes.iter().map(answer).collect()).expect("evidence");
         stage.fake.change(|world| {

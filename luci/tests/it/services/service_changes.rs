@@ -107,7 +107,7 @@ async fn copy_needs_its_own_address_and_disk_and_stays_disabled() {
     let mut fields =
         vec![("name", "test"), ("resource-0-device", "/dev/vg0/test"), ("resource-0-mountpoint", "/srv/test")];
     let refused = stage.browser.submit(&form, &form, &fields).await;
-    assert!(refused.text().contains("ip 10.0.0.10 belongs to web"), "{}", refused.text());
+    assert!(refused.text().contains("ip 10.0.0.10 is already used by web"), "{}", refused.text());
     assert!(refused.body.contains("value=\"/dev/vg0/test\""), "the form keeps what was entered");
     assert!(page.contains("name=\"resource-0.0-file\""), "{page}");
     fields.extend([("resource-1-address", "10.0.0.11"), ("resource-0.0-file", "/etc/init.d/test")]);

@@ -127,7 +127,7 @@ async fn password_of_a_target_goes_to_the_nodes_and_not_to_the_database() {
 #[tokio::test]
 async fn split_brain_is_explained_and_resolved_after_confirmation() {
     let mut stage = cluster().await;
-    stage.browser.wait_for(PAGE, "12 MB changed on this node").await;
+    stage.browser.wait_for(PAGE, "12 MB of data has changed on this node").await;
     let fields =
         |confirm| [("plan", "resolve-split-brain"), ("resource", "db"), ("discard", "node2"), ("confirm", confirm)];
     let refused = stage.browser.submit(PAGE, PAGE, &fields("yes")).await.text();

@@ -110,7 +110,10 @@ async fn server_on_loopback_is_recognized() {
     let request = Request { service: &service, check: &check, password: None, salted: &salted, connect_limit };
     assert_eq!(request.send().await.unwrap_err().kind, FaultKind::Refused);
     let fault = request.try_loopback().await.unwrap();
-    assert_eq!(fault.text.text(), format!("connection refused; the server listens on 127.0.0.1:{port}"));
+    assert_eq!(
+        fault.text.text(),
+        format!("connection refused; the server listens on the loopback address 127.0.0.1:{port} instead")
+    );
 }
 
 #[tokio::test]

@@ -73,7 +73,7 @@ fn heartbeat_keeps_its_times_and_starts_alone_after_initdead() {
     assert_values(&chosen, &[("rm", "start_alone_after", &["120"]), ("totem", "token", &["9090"])]);
     assert_eq!(rules(&chosen), rules(&plain));
     assert_eq!(default_of(&chosen, "fencing"), "no fence method; no service waits for fencing");
-    assert!(default_of(&chosen, "lone-start").ends_with("after waiting 120 s"), "{:#?}", chosen.report.questions);
+    assert!(default_of(&chosen, "lone-start").contains("waits 120 s"), "{:#?}", chosen.report.questions);
 }
 
 #[test]

@@ -34,5 +34,6 @@ pub(super) fn revoke(options: &Options, host: NodeConnection, words: &[String]) 
     revoked.gaps.iter().for_each(warn);
     json::extend("items", &revoked.to_replace);
     let secrets = Vec::from_iter(revoked.to_replace.iter().map(|it| format!("  {it}\n"))).concat();
-    Ok(format!("{}\nIf someone else may have used it, replace these secrets:\n{secrets}", revoked.summary))
+    let advice = "If an unauthorized person may have used the revoked luci or ccs, replace these secrets:";
+    Ok(format!("{}\n{advice}\n{secrets}", revoked.summary))
 }

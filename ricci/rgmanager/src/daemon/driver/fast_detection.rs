@@ -166,8 +166,8 @@ impl Driver {
                 self.detection.unheard.push(node);
                 let port = self.conf.model.as_deref().and_then(fast_detection::heartbeat_port).unwrap_or_default();
                 tracing::info!(
-                    "no fast failure detection: no heartbeats from {}. It runs an earlier release, or UDP port {port} \
-                     is blocked",
+                    "no fast failure detection: no heartbeats from {}. The network is down, it runs an earlier \
+                     release, or UDP port {port} is blocked",
                     self.name_of(node)
                 );
             }

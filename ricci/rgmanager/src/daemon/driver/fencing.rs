@@ -168,7 +168,7 @@ impl Driver {
             let victim = id.victim;
             let confirmation = state.last_fenced.get(&victim).filter(|_| !state.lost.contains_key(&victim));
             let cause = if attempt.ends_on_join && state.members.contains_key(&victim) {
-                "has rebooted and joined"
+                "has joined again"
             } else if confirmation.is_some_and(|it| matches!(it.how, FenceConfirmationKind::Acknowledged { .. })) {
                 "is confirmed to be off"
             } else {

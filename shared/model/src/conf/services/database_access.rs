@@ -202,7 +202,7 @@ mod tests {
             ("host all all 10.0.0.300 md5", "10.0.0.300 is not a valid address"),
             ("host all all 10.0.0.0/33 md5", "10.0.0.0/33 is not a valid address"),
             ("host all all all scram", "scram is not available"),
-            ("host all all 127.0.0.1/0 trust", "method \"trust\" lets other machines"),
+            ("host all all 127.0.0.1/0 trust", "the authentication method \"trust\" lets other machines"),
             ("host all all all cert", "the authentication method cert requires the connection type hostssl"),
             ("host all all all reject a=b", "the authentication method reject does not accept options"),
             ("host all all all ldap ldapserver=a,ldapbindpasswd=b", "every user"),

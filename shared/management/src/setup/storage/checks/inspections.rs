@@ -258,7 +258,11 @@ mod tests {
         type Damage = fn(&mut Inspection);
         let table: [(Damage, Severity, &str); 16] = [
             (|f| f.users = vec!["/dev/sdb".into()], Error, "0x6001 is in use on node2: /dev/sdb"),
-            (|f| f.multipath_queues = true, Warning, "multipath on node2 queues I/O when the disk 0x6001 is lost"),
+            (
+                |f| f.multipath_queues = true,
+                Warning,
+                "multipath on node2 queues I/O when the disk 0x6001 is unreachable",
+            ),
             (|f| f.mountpoint = MountPoint::HasFiles, Warning, "hides the files in /srv/web on node2"),
             (|f| f.mountpoint = MountPoint::Mounted, Error, "Another file system is mounted at /srv/web on node2"),
             (|f| f.mountpoint = MountPoint::NotADirectory, Error, "/srv/web is not a directory on node2"),

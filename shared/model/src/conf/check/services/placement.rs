@@ -370,7 +370,7 @@ mod tests {
             ("<together services='a b'/><together services='b c'/>", "Error: service:b is in more than one"),
             ("<service name='d' exclusive='1'/><together services='a d'/>", "Error: service:d is exclusive"),
             ("<service name='d' copies='all'/><apart services='a d'/>", "Error: service:d runs on every node"),
-            ("<service name='d' after='e'/><service name='e' depend='a d'/>", "Error: service:d starts after"),
+            ("<service name='d' after='e'/><service name='e' depend='a d'/>", "Error: service:d is set to start after"),
             ("<service name='d' depend='a d'/>", "Error: service:d depends on itself"),
             ("<apart services='a b'/><apart services='b a'/>", "Warning: service:a takes precedence over service:b"),
             (
