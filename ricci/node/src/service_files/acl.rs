@@ -67,3 +67,23 @@ impl Acl {
         Ok(bytes)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_mode_and_right_reads_back_and_no_part_of_it_panics() {
+        let accounts = &mut Accounts::default();
+        for (mode, rights) in (0..0o1000).flat_map(|mode| (0..8).map(move |rights| (mode, rights))) {
+            let named = |rights| BTreeMap::from([("root".to_owned(), rights)]);
+            let extended = Acl { users: named(rights), groups: named(7 - rights), owning_group: Some(rights ^ 5) };
+            for acl in [Acl::default(), extended] {
+                let bytes = acl.encode(mode, accounts).unwrap();
+                assert_eq!(Acl::decode(&bytes, accounts).unwrap(), (acl, mode));
+                let (_, cut_mode) = Acl::decode(&bytes[..mode as usize % bytes.len()], accounts).unwrap();
+                assert!(cut_mode < 0o1000);
+            }
+        }
+    }
+}
