@@ -377,7 +377,8 @@ fn compose_parameter(
             put("ip", address.to_owned());
             if address.contains(':') {
                 // Otherwise the node connects to its peers from the floating IP, which their firewalls do not expect.
-                put("preferred_lft", "0".to_owned());
+                // With `preferred_lft=0` instead, networkd would treat it as dynamic, and always remove it.
+                put("lvs_ipv6_addrlabel", "true".to_owned());
             }
             if let Some(prefix) = prefix {
                 put("cidr_netmask", prefix.to_string());

@@ -123,14 +123,15 @@ fn floating_addresses_are_never_the_source_of_the_nodes_connections() -> Result<
     let cluster = &cluster_with(ClusterOptions::web(2), &setup, &[("web", &tree)]);
     serves(cluster, 1, &[SERVICE_ADDRESS, LABELED])?;
     let server = sh(cluster, 1, SERVER);
-    // Of two preferred addresses, the kernel would choose the one that is more like the destination.
+    // Of two equal addresses, the kernel would choose the one that is more like the destination.
     shows(cluster, 1, "ip route get fd77::81", "src fd77::11 ");
     // As networkd does it with `KeepConfiguration=static`.
     sh(cluster, 1, "ip address del 10.77.0.11/24 dev eth0; ip address add 10.77.0.11/24 dev eth0");
     shows(cluster, 1, "ip route get 10.77.0.12", "src 10.77.0.11 ");
     serves(cluster, 1, &[SERVICE_ADDRESS, LABELED])?;
     sh(cluster, 1, &format!("ip address del {ADDRESS_V6}/64 dev eth0"));
-    shows(cluster, 1, &format!("ip -o address show to {ADDRESS_V6}"), "deprecated");
+    shows(cluster, 1, &format!("ip -o address show to {ADDRESS_V6}"), ADDRESS_V6);
+    shows(cluster, 1, "ip route get fd77::81", "src fd77::11 ");
     ensure!(sh(cluster, 1, SERVER) == server, "the server was restarted: {}", cluster.log(1));
     Ok(())
 }
