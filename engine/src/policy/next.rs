@@ -116,7 +116,7 @@ impl Wait {
             Self::Obstacle(_) | Self::Node | Self::NextAttempt => return None,
             Self::Addresses(obstacle) => obstacle.reason(conf).sentence(),
             Self::Successor => {
-                sentence!("waiting until the service's data and container images are available on another node")
+                sentence!("waiting until the service's data and any container images are available on another node")
             }
             Self::Upgrade => sentence!(
                 "a node runs an older release of the cluster software that does not support this operation; \

@@ -43,7 +43,7 @@ impl Engine {
         });
         let Some((joined, record, owner, configured)) = found else {
             return Err(refuse(sentence!(
-                "{service} is either not running, or running on more than one node",
+                "{service} is either not running, busy with a request, or running on more than one node",
                 service
             )));
         };

@@ -85,7 +85,7 @@ pub(super) async fn prepare_data(account: Option<&Credentials>) -> Result<(), Ap
     if !path.join("mysql").exists() {
         if !disk::is_unused(path) {
             return Err(ApiError::refused(sentence!(
-                "{directory} is not empty, but contains no database; use an empty disk",
+                "{directory} contains no database, and none can be created there; use an empty disk",
                 directory
             )));
         }

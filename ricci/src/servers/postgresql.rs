@@ -162,7 +162,7 @@ pub(super) async fn prepare_data(unit: &str, setup: &Setup, account: Option<&Cre
         if !disk::is_unused(&directory) || !Path::new("/usr/bin/postgresql-setup").exists() {
             let directory = directory.display().to_string();
             return Err(ApiError::refused(sentence!(
-                "{directory} is not empty, but contains no database; use an empty disk",
+                "{directory} contains no database, and none can be created there; use an empty disk",
                 directory
             )));
         }

@@ -156,7 +156,7 @@ fn of_restless(ctx: &Context, paths: &[String]) -> ScanResponse {
             files
         ),
         remedy: sentence!("All other files of the service are still synchronized.").with_command(
-            sentence!("If the server itself writes these files, exclude them by running:"),
+            sentence!("If the server itself writes these files, exclude them one at a time, starting with:"),
             format!("{} except={}", sync_command(&ctx.name, node), shell_word(&except)),
         ),
         source: None,

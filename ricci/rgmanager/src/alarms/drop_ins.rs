@@ -16,8 +16,8 @@ pub(super) async fn run(Context { node, clock, reports }: Context, mut faults: w
         let alarm = |(unit, why): (&String, &String)| {
             let cause = sentence!("{node} cannot write the systemd drop-in files for {unit}: {why}", node, unit, why);
             let remedy = sentence!(
-                "Fix the write error. Until you do, systemd may start or restart the unit outside the control of \
-                 the cluster"
+                "Fix the cause. Until you do, systemd may start or restart the unit outside the control of \
+                     the cluster"
             );
             Alarm::new(AlarmKind::Other, cause, remedy, clock.now())
         };

@@ -31,7 +31,7 @@ fn unfinished_restore(service: &ServiceStatus, database: &DatabaseStatus) -> Opt
     database.copies.iter().find(|copy| copy.figures.has_unfinished_restore && database.primary.is_none())?;
     let name = service.name.bare();
     let advice = sentence!("If the restore task is no longer running, repeat the restore or start the database.")
-        .with_command(sentence!("To start the database, run:"), format!("clusvcadm -e {name}"));
+        .with_command(sentence!("To start the service, run:"), format!("clusvcadm -e {name}"));
     Some(
         problem(service, "restore", sentence!("{name} is stopped for a restore that is not finished", name))
             .advice(advice)

@@ -120,7 +120,7 @@ impl CopyContext<'_> {
                 sentence!("Then rebuild the indexes on the node of the primary:"),
                 format!("ricci reindex {name}"),
             ),
-            false => sentence!("Install and configure the database server in the same way on all nodes."),
+            false => sentence!("Install and configure the server software in the same way on all nodes."),
         };
         let summary = sentence!("{node} is missing something that it needs to run the primary of {name}", node, name);
         let mut problem = self.problem("needs", summary).cause(missing.join("; ")).advice(advice);

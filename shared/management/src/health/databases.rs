@@ -158,7 +158,7 @@ pub fn advice_on_loss(status: &ClusterStatus, service: &ServiceStatus, database:
     } else if database.awaits_first_start() {
         (
             sentence!("Bring {nodes} back, and the database starts by itself.", nodes = super::problem::list(nodes)),
-            sentence!("To start the database now, and lose any data that exists only on the offline nodes:"),
+            sentence!("To start the database now, and lose any data that exists only on those nodes:"),
         )
     } else if let [node] = away.as_slice()
         && status.node(node).is_some_and(|it| !it.online)

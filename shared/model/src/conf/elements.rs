@@ -270,8 +270,9 @@ const SERVICE: &[Attribute] = &[
     .default("restart"),
     number(
         "max_restarts",
-        "How many times the service may be restarted on the same node within restart_expire_time. After one more \
-         failure, the cluster moves it to another node.",
+        "How many times the service may be restarted on the same node within restart_expire_time. After one \
+             more failure, the cluster moves it to another node, or disables it if recovery is restart-disable. \
+             With 0, there is no fixed limit.",
     )
     .default("0"),
     attribute("restart_expire_time", Values::Duration, "How long a restart counts toward the limit in max_restarts.")
@@ -637,8 +638,8 @@ pub const CLIENT_CHECK: Element = element(
         .default("0"),
         text(
             "user",
-            "The user that the check logs in as. If you set no user, the check passes as soon as the server \
-                 asks for a password.",
+            "The user that the check logs in as. If you set no user and no password, the check passes as soon \
+                 as the server asks for a password.",
         ),
         text("password", "The password that the check uses to log in."),
         text("database", "The database that the check connects to."),
@@ -1193,7 +1194,7 @@ pub const ELEMENTS: &[Element] = &[
                 "port",
                 PORT,
                 "If set, the nodes check this connectivity target by opening a TCP connection to this port. \
-                     Otherwise, they ping the target.",
+                     By default, they ping the target.",
             ),
             attribute(
                 "probe",

@@ -468,7 +468,7 @@ impl Test {
             Self::Avoided => {
                 sentence!("the service has just moved away from this node, so this node is now the last choice")
             }
-            Self::Wanted => sentence!("this node was named in the request to start or move the service"),
+            Self::Wanted => sentence!("this node was requested or chosen for the next start of the service"),
             Self::Database { why } if why.has_no_data() => sentence!(
                 "{why} (bring the data back, restore PostgreSQL with ccs --restoredatabase, or run clusvcadm --start-empty)",
                 why = why.sentence()

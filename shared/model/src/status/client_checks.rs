@@ -131,8 +131,8 @@ impl Reaction {
                 )
             }
             Self::Suspended => sentence!(
-                "A failed client check does not restart the service while the service is frozen, locked or being \
-                 changed."
+                "A failed client check does not restart the service while the service is frozen, locked, only \
+                     partly running or being changed."
             ),
             Self::LimitReached => {
                 sentence!("The service is not restarted again, because it was recovered 3 times within an hour.")

@@ -51,7 +51,7 @@ impl LeavingProject {
         };
         if !needed.iter().any(|it| it.eq_ignore_ascii_case(NONE_NEEDED)) {
             return Err(Failure::refused(sentence!(
-                "Containers of {project} are marked as required for the service. First set needed=none for \
+                "Containers of {project} are treated as required for the service. First set needed=none for \
                      the project and remove its client check, or hand the whole service {name} back to Docker \
                      Compose",
                 project,

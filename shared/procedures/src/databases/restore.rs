@@ -342,8 +342,8 @@ impl Restore {
                 }
                 if database.can_accept_loss && !is_at_once && !self.is_still_in(term, database) {
                     return Err(Failure::refused(sentence!(
-                        "{name} may have newer commits on a node that is offline. Bring that node back \
-                             online, or accept losing those commits with: clusvcadm --accept-loss {name}",
+                        "{name} may have newer commits on a node that is unavailable. Bring that node back, \
+                             or accept losing those commits with: clusvcadm --accept-loss {name}",
                         name = service.bare()
                     )));
                 }

@@ -101,8 +101,8 @@ async fn predict(cluster: &dyn Cluster, view: &View, node: &NodeName, risk: Risk
     Ok(stranded.map(|change| {
         let service = change.service.bare();
         sentence!(
-            "{service} cannot run on any node other than {node}; disable the service first, or exclude that \
-                 node from the task",
+            "{service} cannot keep running without {node}; disable the service first, or exclude that node \
+                 from the task",
             service,
             node
         )

@@ -26,7 +26,7 @@ pub(crate) fn accept(text: &str) -> Result<Conf> {
 }
 
 pub(crate) fn not_taken_over() -> Failure {
-    Failure::refused("there is nothing to undo, because this task has not taken over a cluster")
+    Failure::refused("this task has not completed the take-over of a cluster")
 }
 
 /// The nodes of a cluster that changes its manager.

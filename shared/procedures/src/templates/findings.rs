@@ -179,7 +179,7 @@ fn differences(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Re
                 )
             });
     }
-    let same = |text| error(text, sentence!("Install and configure the database server in the same way on all nodes."));
+    let same = |text| error(text, sentence!("Install and configure the server software in the same way on all nodes."));
     texts.into_iter().flatten().map(same).chain(users).collect()
 }
 
@@ -421,7 +421,8 @@ pub(super) fn of_services(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
                 sentence!("The service {service} already uses {thing}", service, thing),
                 sentence!(
                     "Each service needs its own IP address and disk. Two services that can run on the same \
-                         node must also use different server programs or systemd units."
+                         node must also use different mount points, and different server programs or systemd \
+                         units."
                 ),
             )),
             (None, Some(port)) => {

@@ -185,7 +185,7 @@ impl Case<'_> {
             InjectedFault::StoppedRgmanager => (format!("is not running on {spare}"), true),
             InjectedFault::LostGateway => (format!("{spare} cannot reach the connectivity target gateway"), true),
             InjectedFault::UnfencedOwner => (owner, false),
-            InjectedFault::DeadWitness => ("Only 3 of 4 votes".into(), true),
+            InjectedFault::DeadWitness => ("has only 3 of 4 votes".into(), true),
         }
     }
 

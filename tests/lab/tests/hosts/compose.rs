@@ -349,7 +349,7 @@ const FILES: &[(&str, &str, &str, &str)] = &[
         "compose.yaml",
         "",
         "  backup: {image: absent, profiles: [tools], volumes: ['dumps:/d']}\nvolumes: {dumps: }",
-        "The volume shop_dumps stays on its node",
+        "The volume shop_dumps does not move with the service",
     ),
     ("stack.yml", "", "", "There is no Compose file"),
 ];

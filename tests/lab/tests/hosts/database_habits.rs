@@ -110,7 +110,7 @@ fn postgresql_does_not_start_empty_beside_a_copy_without_a_roster() -> Result<()
     [1, 2].into_iter().try_for_each(|host| db.sh(host, "systemctl start rgmanager").map(drop))?;
     db.cluster.wait_members(1, &[1, 2], db.limit)?;
     db.sh(1, "! clusvcadm -e db")?;
-    crate::advice::shows(&db.cluster, 1, "clustat --problems", "its data: clusvcadm --accept-loss db");
+    crate::advice::shows(&db.cluster, 1, "clustat --problems", "the data of that node: clusvcadm --accept-loss db");
     db.sh(1, "clusvcadm --accept-loss db")?;
     db.healthy()?;
     db.check_kept(&acknowledged)
@@ -305,7 +305,8 @@ fn postgresql_standby_that_lacks_a_locale_an_extension_or_a_certificate_is_repor
     {
         let problems = wait_problem(&db, 1, words, true)?;
         ensure!(
-            problems.contains("node2 is missing something that db needs") && !problems.contains("node1 lacks"),
+            problems.contains("node2 is missing something that it needs to run the primary of db")
+                && !problems.contains("node1 is missing something"),
             "{problems}"
         );
     }

@@ -84,7 +84,7 @@ fn edit_waits_with_the_reason_while_systemd_cannot_run_its_test() {
     sh(cluster, 1, &format!("mkdir {drop_in}; printf '[Service]\\nRootDirectory=/missing\\n' >{drop_in}/a.conf"));
     sh(cluster, 1, &format!("systemctl daemon-reload; echo 'lisen 82;' >{site}"));
     let problems = "clustat --problems --try";
-    shows(cluster, 1, problems, "has not checked nginx.service, because systemd could not run its test (Job for");
+    shows(cluster, 1, problems, "did not check nginx.service, because systemd could not run its test (Job for");
     sh(cluster, 2, &format!("test ! -e {site}"));
     sh(cluster, 1, &format!("rm -r {drop_in}; systemctl daemon-reload; echo 'server {{ listen 82; }}' >{site}"));
     shows(cluster, 2, &format!("cat {site}"), "listen 82");

@@ -142,7 +142,7 @@ fn result_of_fence_check_is_in_the_status_at_once() {
     // The command runs on the owner, and it is node2 that would fence.
     on_hypervisor(&fresh, "echo changed > password");
     fresh.refuses(1, "fence_check", "Testing node1 method 1: FAILED");
-    fresh.refuses(1, "clustat --ready", "Survives     : No: power does not answer node2, or rejected the login");
+    fresh.refuses(1, "clustat --ready", "Survives     : No: power does not answer node2, or rejects the login");
     fresh.refuses(1, "clustat --survival", "If node1 fails, web stays down");
     fresh.refuses(1, "clustat --diagnose", "fence_node -S");
     let problems = fresh.run(1, "clustat --problems").1;
@@ -198,7 +198,7 @@ fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
 
     on_hypervisor(&fresh, "echo changed > password");
     fresh.lab.power_off(1).unwrap();
-    fresh.shows(2, "clustat --problems", "power at 10.78.0.13 does not answer, or rejected the login");
+    fresh.shows(2, "clustat --problems", "power at 10.78.0.13 does not answer, or rejects the login");
     on_hypervisor(&fresh, &format!("echo {PASSWORD} > password"));
     fresh.wait_served(|host| host == 2);
 }

@@ -32,7 +32,7 @@ fn wait(db: &DatabaseCluster, host: usize, script: &str) -> Result<()> {
 
 /// Waits until the agent allows the promotion of the host's standby.
 fn wait_score(db: &DatabaseCluster, host: usize) -> Result<()> {
-    wait(db, host, &format!("clustat --why db | grep -q 'gives node{host} the promotion score'"))
+    wait(db, host, &format!("clustat --why db | grep -q 'rates node{host} .* promotion score of'"))
 }
 
 /// Moves the service, and cuts the power of its new node. `rejoin` makes a host a standby that can take over.

@@ -121,7 +121,7 @@ fn lost_reserves_and_waiting_changes_are_named_and_repaired() {
     sh(&cluster, 2, "echo ricci:westos | chpasswd");
     sh(&cluster, 3, "systemctl kill --kill-who=main -s STOP rgmanager");
     sh(&cluster, 1, "ccs -h node2 -p westos --incversion >/run/said 2>&1 &");
-    shows(&cluster, 1, "cat /run/said", "Configuration version 3 waits for node3");
+    shows(&cluster, 1, "cat /run/said", "Configuration version 3 is not active yet, because node3");
     sh(&cluster, 3, "systemctl kill --kill-who=main -s CONT rgmanager");
     no_problem(&cluster);
 

@@ -141,7 +141,8 @@ const OF_SERVERS: [Case; 17] = [
         "second risk",
         &[2],
         "systemctl mask apache2",
-        "! try && grep -q 'Warning: node2 cannot take over site' /run/said && clusvcadm -r site 2>&1 | grep 'was not stopped'",
+        "! try && grep -q 'Warning: node2 cannot take over site' /run/said && clusvcadm -r site 2>&1 | grep 'was \
+         left running where it is'",
         "systemctl unmask apache2",
     ),
     (
@@ -170,7 +171,7 @@ const OF_AGENTS: [Case; 5] = [
         "! try && says site 'No: bmc-node1 does not answer'",
         "cp -p /root/bmc /etc/cluster/secrets; fence_node -S node1",
     ),
-    ("slow owner", &[1], "touch /opt/hang", "try; says deep 'Not checked .* that the service uses on its owner'", ""),
+    ("slow owner", &[1], "touch /opt/hang", "try; says deep 'Not checked .* that the service uses on the node'", ""),
 ];
 
 fn judge(cluster: &Cluster, cases: &[Case]) {

@@ -153,7 +153,7 @@ fn stop_fails_and_names_what_is_left() {
     let add = "ccs --addservice loose autostart=0; ccs --addsubservice loose systemd unit=loose.target";
     let output = said(cluster, 1, &format!("clusvcadm -r careful; clusvcadm -r wrapper; clusvcadm -r escaped; {add}"));
     let remedy = "systemctl reset-failed wrapper.service";
-    let mut words = vec!["careful.service are still running: sleep", remedy, "member.service, but does not stop them"];
+    let mut words = vec!["careful.service are still running: sleep", remedy, "member.service but does not stop them"];
     words.retain(|words| !output.contains(words));
     assert!(words.is_empty(), "{words:?} are missing: {output}");
     let again = "for it in careful wrapper escaped; do clusvcadm -d $it; clusvcadm -e $it -m node2; done";

@@ -15,7 +15,8 @@ use lab::{Endpoint, ExclusiveResource, HolderWatch, HttpPoller, LabOptions, wait
 
 const SOON: Duration = Duration::from_secs(180);
 const DOCUMENT: &str = "../../docs/measurements.md";
-const HEAD: &str = "| on the node that runs the service | outage | fenced |\n|---|---|---|\n";
+const HEAD: &str =
+    "| What happens to the node that runs the service | Outage for clients | Is the node fenced? |\n|---|---|---|\n";
 /// Where the hosts see the next version of the package.
 const NEXT: &str = "/opt/next";
 
@@ -37,7 +38,7 @@ const CASES: [(&str, MaintenanceAction); 15] = [
     ("`systemctl restart apache2`, a unit of the service", MaintenanceAction::Run("systemctl restart apache2")),
     ("`systemctl restart ricci`", MaintenanceAction::Run("systemctl restart ricci")),
     ("`systemctl reload rgmanager`", MaintenanceAction::Run(RELOAD)),
-    ("upgrade of our packages on all nodes", MaintenanceAction::Upgrade),
+    ("upgrade of the package `ricci`, on every node in turn", MaintenanceAction::Upgrade),
     ("`systemctl restart rgmanager`", MaintenanceAction::Run("systemctl restart rgmanager")),
     ("`systemctl restart corosync`", MaintenanceAction::Run("systemctl restart corosync")),
     (

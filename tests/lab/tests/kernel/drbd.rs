@@ -229,7 +229,7 @@ fn agent_of_linbit_switches_over_and_survives_a_power_cut() {
     }
     sh(&cluster, 1, "clusvcadm -e db -m node1");
     let _listener = lab.spawn(Endpoint::Client, &["python3", "-c", LISTENER], &lab.folder().join("rows")).unwrap();
-    wait_for("a score", SOON, || lab.sh_ok(NODE1, "clustat --why db | grep -q 'gives node2 the'").ok()).unwrap();
+    wait_for("a score", SOON, || lab.sh_ok(NODE1, "clustat --why db | grep -q 'rates node2 as'").ok()).unwrap();
     sh(&cluster, 1, "clusvcadm -r db -m node2");
     assert_eq!(sh(&cluster, 1, "drbdadm role r0"), "Secondary/Primary\n");
     let writer = write_rows(&cluster, 2, "1");

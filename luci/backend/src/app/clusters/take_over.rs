@@ -62,9 +62,7 @@ impl App {
         let (Input::TakeOver { nodes: rows, .. }, true) =
             (input(&task)?, can_hand_back(&task, &self.repo.steps(id).await?))
         else {
-            return Err(AppError::Conflict(
-                "there is nothing to undo, because this task has not taken over a cluster".into(),
-            ));
+            return Err(AppError::Conflict("this task has not completed the take-over of a cluster".into()));
         };
         let mut nodes = Vec::new();
         for row in rows {

@@ -148,7 +148,7 @@ impl App {
         let kind = self.problem(cluster, key).await?.kind;
         if !kind.can_be_accepted() {
             return Err(AppError::Conflict(
-                "you cannot mark this problem as an accepted risk, because it is a failure that has already \
+                "you cannot mark this problem as an accepted risk, because it is something that has already \
                      happened"
                     .into(),
             ));

@@ -167,7 +167,7 @@ impl Services<'_> {
         {
             let problem = sentence!("{service} is disabled: {reason}", service, reason = status.reason.sentence());
             return Some(
-                found("service-disabled", problem).run(enable).advise(sentence!("To start the database, run:")),
+                found("service-disabled", problem).run(enable).advise(sentence!("To start the service, run:")),
             );
         }
         let busy = found("service-busy", sentence!("{service} is starting or stopping.", service));
@@ -215,7 +215,7 @@ impl Services<'_> {
             return Some(busy);
         }
         let problem = sentence!("{service} is stopped: {reason}", service, reason = reason.sentence());
-        Some(found("service-stopped", problem).run(enable).advise(sentence!("To start the database, run:")))
+        Some(found("service-stopped", problem).run(enable).advise(sentence!("To start the service, run:")))
     }
 
     /// Why the service has no node. Nodes on which it has just failed to start count as possible.

@@ -65,7 +65,7 @@ pub(super) fn of_servers(offer: &Offer, reports: &[Report]) -> Vec<Finding> {
             .map(|values| sentence!("The nodes have different processor types: {values}", values)),
         differing(|it| it.port.to_string()).map(|values| sentence!("The nodes use different ports: {values}", values)),
     ];
-    let same = |text| error(text, sentence!("Install and configure the database server in the same way on all nodes."));
+    let same = |text| error(text, sentence!("Install and configure the server software in the same way on all nodes."));
     findings.extend(differences.into_iter().flatten().map(same));
     findings
 }
@@ -144,7 +144,7 @@ pub(super) fn of_equipment((source, theirs): Host<'_>, (node, own): Host<'_>) ->
     let missing = Some(missing.join(", ")).filter(|missing| !missing.is_empty())?;
     Some(warning(
         sentence!("Installed on {source} but missing on {node}: {missing}", node, source, missing),
-        sentence!("Install and configure the database server in the same way on all nodes."),
+        sentence!("Install and configure the server software in the same way on all nodes."),
     ))
 }
 

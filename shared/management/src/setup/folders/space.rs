@@ -152,7 +152,7 @@ impl Chooser<'_> {
     }
 
     fn not_local(&self, name: &str) -> Sentence {
-        sentence!("{name} is shared with another node, not local to {node}", name, node = self.node)
+        sentence!("{name} may be shared with another node, not local to {node}", name, node = self.node)
     }
 
     fn in_group(&self, group: &VolumeGroup) -> Result<Space, Sentence> {

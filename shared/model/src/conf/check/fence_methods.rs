@@ -268,7 +268,7 @@ fn check_nodes_have_own_targets(ctx: &mut Context<'_>) {
             let (text, hint) = match one.plug().filter(|_| one.target() != Some(FenceTarget::Board)) {
                 Some(plug) => (
                     sentence!(
-                        "fencing {node} would also switch off {first}, because both use port {plug} of fence \
+                        "fencing {node} would switch off {first}, because both use port {plug} of fence \
                              device {device}",
                         node,
                         first,
@@ -279,7 +279,7 @@ fn check_nodes_have_own_targets(ctx: &mut Context<'_>) {
                 ),
                 None => (
                     sentence!(
-                        "fencing {node} would also switch off {first}, because both use the BMC {board}",
+                        "fencing {node} would switch off {first}, because both use the BMC {board}",
                         node,
                         first,
                         board
@@ -368,7 +368,7 @@ fn check_sbd(ctx: &mut Context<'_>) {
             let other = *slots.entry((disks.to_owned(), plug.to_ascii_lowercase())).or_insert(node);
             if other != node {
                 let text = sentence!(
-                    "fencing {node} would also reset {other}, because both use the SBD slot {plug}",
+                    "fencing {node} would reset {other}, because both use the SBD slot {plug}",
                     node,
                     other,
                     plug
@@ -430,7 +430,7 @@ mod tests {
         let boards = "<fencedevice name='one' agent='fence_ilo4' ipaddr='10.0.0.1' login='x'/>\
             <fencedevice name='two' agent='fence_ipmilan' ip='10.0.0.1' login='y' lanplus='1'/>\
             <fencedevice name='three' agent='fence_ipmilan' ip='10.0.0.3'/>";
-        let told = ["Error: fencing b would also switch off a, because both use the BMC 10.0.0.1"];
+        let told = ["Error: fencing b would switch off a, because both use the BMC 10.0.0.1"];
         assert_eq!(said(boards, &method("<device name='one'/>"), &method("<device name='two'/>")), told);
         // A management board controls one machine, regardless of the port.
         let ports = [1, 2].map(|port| method(&format!("<device name='one' port='{port}'/>")));
@@ -438,7 +438,7 @@ mod tests {
         assert!(said(boards, &method("<device name='one'/>"), &method("<device name='three'/>")).is_empty());
 
         let outlet = |port: &str| method(&format!("<device name='apc' port='{port}'/>"));
-        let told = ["Error: fencing b would also switch off a, because both use port 1 of fence device apc"];
+        let told = ["Error: fencing b would switch off a, because both use port 1 of fence device apc"];
         assert_eq!(said(APC, &outlet("1"), &outlet("1")), told);
         assert!(said(APC, &outlet("1"), &outlet("2")).is_empty());
         assert!(said(APC, &outlet("1"), &method("<device name='apc' port='1' switch='2'/>")).is_empty());
@@ -451,7 +451,7 @@ mod tests {
         assert!(said(sbd, &slot("a"), &slot("b")).is_empty());
         assert_eq!(
             said(sbd, &slot("a"), &slot("A")),
-            ["Error: fencing b would also reset a, because both use the SBD slot A"]
+            ["Error: fencing b would reset a, because both use the SBD slot A"]
         );
         assert_eq!(
             said(sbd, &slot(""), ""),

@@ -84,7 +84,8 @@ pub fn objection(conf: &Conf, service: &ServiceName, path: &str) -> Option<Sente
     let reserved = OF_NODE.split(' ').find(|own| overlap(path, own));
     if path.rfind('/') == Some(0) || reserved.is_some() {
         return Some(sentence!(
-            "{path} cannot be synchronized, because it contains system files that are specific to each node",
+            "{path} cannot be synchronized, because it is a top-level path or contains system files that are \
+                 specific to each node",
             path
         ));
     }

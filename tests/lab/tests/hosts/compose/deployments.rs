@@ -143,7 +143,7 @@ fn store_is_used_only_if_all_nodes_share_it() -> Result<()> {
         extend(shop, "services: {worker: {volumes: ['.:/project:ro']}}")?;
         shop.start_by_hand(1)?;
         refused(shop, &add_app("store=/srv/own"), "/srv/own is not shared by all nodes")?;
-        expect_texts(&shop.sh(1, &add_app("2>&1"))?, &[EXPOSED, "use store=PATH", "worker mounts all of /srv/shop"])?;
+        expect_texts(&shop.sh(1, &add_app("2>&1"))?, &[EXPOSED, "Use store=PATH", "worker mounts all of /srv/shop"])?;
         let containers = shop.sh(1, &format!("ln -s {DIRECTORY}/data /mnt/volumes/link; docker ps -q"))?;
         for (words, text) in [
             ("", "No shared directory for the Docker volumes was found next to /srv/shop"),

@@ -34,7 +34,7 @@ fn projects_move_together_and_one_joins_without_an_outage() -> Result<()> {
         shop.sh(1, &format!("cd {DIRECTORY}; {PROXY}"))?;
         site(1, "wiki")?;
         let alone = add_app("--dry-run 2>&1").replace(DIRECTORY, &format!("{DIRECTORY}/proxy"));
-        expect_texts(&shop.sh(1, &alone)?, &["The network front also connects wiki-wiki-1"])?;
+        expect_texts(&shop.sh(1, &alone)?, &["The Docker network front is also used by wiki-wiki-1"])?;
         adopt(shop)?;
         relocate(shop, 2)?;
         reaches(ADDRESS, "wiki")?;
@@ -59,7 +59,7 @@ fn projects_move_together_and_one_joins_without_an_outage() -> Result<()> {
         let started = shop.sh(1, others)?;
         expect_texts(
             &shop.sh(1, &format!("! {CCS} --rmapp shop project=proxy 2>&1"))?,
-            &["are marked as required for the service"],
+            &["are treated as required for the service"],
         )?;
         shop.sh(
             1,

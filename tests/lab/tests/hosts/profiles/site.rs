@@ -117,7 +117,7 @@ impl Site {
         assert_eq!(code, 1);
         let after = |text: &str| failure.split_once(text).unwrap().1.lines().next().unwrap();
         let owner = self.owner();
-        let command = after(&format!("Run on node{owner}: "));
+        let command = after(&format!("so run on node{owner}: "));
         assert!(command.starts_with(self.distribution.firewall), "{command}");
         assert_eq!(cause(&self.cluster, 3 - owner, "client-check-fails")["command"], command);
         self.run(owner, command);
@@ -125,7 +125,7 @@ impl Site {
 
         // The port is still closed on the other node.
         shows(&self.cluster, 1, "clustat --problems --try", &format!("port 80 of node{} are blocked", 3 - owner));
-        shows(&self.cluster, 1, "clustat --diagnose", &format!("Run on node{}:", 3 - owner));
+        shows(&self.cluster, 1, "clustat --diagnose", &format!("so run on node{}:", 3 - owner));
         follow(&self.cluster, 1, "failover");
         shows(&self.cluster, 1, "clustat --problems --try | grep -c 'are blocked'", "0");
     }

@@ -213,7 +213,7 @@ fn summary(RestoreState { label, size_bytes, last_commit, paused_at, warnings, .
             sentence!("{size} from the backup {label}; last commit: {time}", size, label, time = state_text::time(*at))
         }
         None => sentence!(
-            "restored {size} from the backup {label}; no transactions were committed after that backup",
+            "restored {size} from the backup {label}; no transactions after that backup were applied",
             size,
             label
         ),

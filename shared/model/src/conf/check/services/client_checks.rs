@@ -26,21 +26,11 @@ fn check_places(ctx: &mut Context<'_>) {
             let parent = document.parent(element).unwrap_or(rm);
             if !matches!(document.name(parent), "service" | "vm") || document.parent(parent) != Some(rm) {
                 let text = sentence!("a client check cannot be inside <{parent}>", parent = document.name(parent));
-                ctx.error(
-                    RULE,
-                    document.place(element),
-                    text,
-                    "move the client check directly under a <service> in <rm>",
-                );
+                ctx.error(RULE, document.place(element), text, "move this element directly under a <service> in <rm>");
             }
             if let Some(child) = document.children(element).next() {
                 let text = sentence!("a client check cannot contain <{element}>", element = document.name(child));
-                ctx.error(
-                    RULE,
-                    document.place(child),
-                    text,
-                    "move the client check directly under a <service> in <rm>",
-                );
+                ctx.error(RULE, document.place(child), text, "move this element directly under a <service> in <rm>");
             }
         }
     }

@@ -37,8 +37,11 @@ fn check_copies(ctx: &mut Context<'_>) {
         }
         if service.copies && service.exclusive > 0 {
             let attribute = "exclusive";
-            let text =
-                sentence!("{name} runs on every node, so it cannot use the attribute {attribute}", name, attribute);
+            let text = sentence!(
+                "{name} runs on every node, so it cannot use the attribute or element {attribute}",
+                name,
+                attribute
+            );
             ctx.error("copies-invalid", place(attribute), text, sentence!("remove copies or {attribute}", attribute));
         }
     }
@@ -117,7 +120,7 @@ mod tests {
             ("<vm name='a' copies='all'/>", "copies=\"all\" is not possible for vm:a"),
             (
                 "<service name='a' copies='all' exclusive='1'/>",
-                "service:a runs on every node, so it cannot use the attribute exclusive",
+                "service:a runs on every node, so it cannot use the attribute or element exclusive",
             ),
             ("<service name='a' copies='all' needs='a'/>", "service:a depends on itself"),
             ("<service name='a' copies='all'><ip address='10.0.0.1'/></service>", "ip:10.0.0.1 cannot run on several"),

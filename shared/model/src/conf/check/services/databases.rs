@@ -212,7 +212,7 @@ fn conflict(conf: &Conf, service: &Service) -> Option<(Sentence, Sentence)> {
     let database = service.database.as_ref()?;
     if service.copies {
         let text = sentence!(
-            "{name} runs on every node, so it cannot use the attribute {attribute}",
+            "{name} runs on every node, so it cannot use the attribute or element {attribute}",
             name,
             attribute = ELEMENT
         );

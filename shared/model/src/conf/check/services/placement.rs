@@ -194,8 +194,8 @@ fn check_apart(ctx: &mut Context<'_>, conf: &Conf, element: ElementId, rule: &Ap
     };
     if let Some([first, second]) = rule.services.windows(2).find(is_overruled) {
         let text = sentence!(
-            "{second} takes precedence over {first} despite the order in this rule, because other rules list \
-             {second} first",
+            "{second} takes precedence over {first} despite the order in this rule, because other rules or \
+                 dependencies put {second} first",
             first,
             second
         );
