@@ -74,6 +74,11 @@ impl ServiceQueue {
         self.due.insert(service.clone(), at);
     }
 
+    /// Ends a wait of `wait_until`.
+    pub(crate) fn forget_due(&mut self, service: &ServiceName) {
+        self.due.remove(service);
+    }
+
     /// When to examine a service even without a change.
     pub(crate) fn next_due(&self) -> Option<Time> {
         self.due.values().min().copied()

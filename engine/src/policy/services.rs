@@ -117,6 +117,12 @@ pub(crate) fn plan_services(
         let is_new = |pending: PendingDecision| !local.pending_decisions.contains(&pending) && planned.insert(pending);
         plan.decisions.extend(decided.filter(|_| pending.is_some_and(is_new)));
     }
+    // A service can decide about another one, which is then queued again when that decision is delivered.
+    for pending in &planned {
+        if let PendingDecision::Service(name, _) = pending {
+            agenda.forget_due(name);
+        }
+    }
     agenda.next_due().into_iter().for_each(|at| plan.wake(at));
 }
 
