@@ -349,6 +349,35 @@ async fn accepted_risk_is_not_reported_as_solved() {
 }
 
 #[tokio::test]
+async fn failed_readiness_check_is_solved_only_when_its_node_has_passed_it() {
+    let mut stage = healthy().await;
+    let app = stage.luci.app.clone();
+    let (hook, _messages) = recorder("").await;
+    let hook = format!("http://{hook}/");
+    let ops = [("kind", "webhook"), ("name", "ops"), ("url", &hook), ("severity", "warning")];
+    stage.done("/notifications/1", "/notifications/1", &ops).await;
+    stage.add_service("web").await;
+    let mut reporter = Reporter::default();
+    for (standbys, shown, count) in [
+        (r#"{"node": "node2", "at": 5, "fault": {"text": "a typo"}, "is_certain": true}"#, "a typo", 1),
+        // node2 is in standby, or off.
+        ("", "\"problems\":[]", 1),
+        (r#"{"node": "node2", "at": 4242424242, "is_certain": false}"#, "4242424242", 2),
+    ] {
+        let evidence = format!(r#"{{"is_predicted": true, "standbys": [{standbys}]}}"#);
+        stage.fake.change(|world| {
+            world.evidence.get_or_insert_default();
+            world.service_evidence = serde_json::from_str(&evidence).expect("evidence");
+        });
+        stage.browser.wait_for("/api/v1/clusters/alpha", shown).await;
+        for later in [0, HOLD_MS] {
+            reporter.pass(&app, backend::clock::now_ms() + later).await.expect("reported");
+        }
+        assert_eq!(app.repo.recent_notices(9).await.expect("messages").len(), count, "{shown}");
+    }
+}
+
+#[tokio::test]
 async fn failing_client_check_is_reported_once_although_its_service_restarts() {
     use model::status::ClientCheckState::{NoAnswer, Waiting};
     let mut stage = healthy().await;

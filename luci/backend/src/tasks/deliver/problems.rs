@@ -1,12 +1,13 @@
 //! Queues notifications about problems that are neither part of an incident nor findings of a check: a cluster or ricci
 //! that does not respond, a missing quorum device, an alarm of a node. Each is reported once, and once more at its end.
+//! An incident's own problem is reported only if it calls for an operator after the first message of that incident.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use management::health::{Acceptance, Health, Problem, ProblemKind, risks_of_checks};
-use model::ids::ServiceName;
-use model::status::ClusterStatus;
+use model::ids::{NodeName, ServiceName};
+use model::status::{ClusterStatus, ServiceStatus, trial_key};
 
 use crate::app::history::notifications;
 use crate::app::{App, AppError};
@@ -71,6 +72,42 @@ fn is_reported(kind: ProblemKind) -> bool {
         | ProblemKind::WeakPoint
         | ProblemKind::NoEvidence => false,
     }
+}
+
+const OF_INCIDENTS: [ProblemKind; 3] = [ProblemKind::NoQuorum, ProblemKind::NodeFailed, ProblemKind::ServiceDown];
+
+/// The open incidents with messages of their own.
+fn open_incidents(incidents: &[Incident]) -> impl Iterator<Item = &Incident> {
+    incidents.iter().filter(|incident| !incident.is_only_of_clients() && incident.until.is_none())
+}
+
+/// Whether advice that appeared at `since` is missing in the first message of the newest open incident, which may have
+/// said that no action is needed.
+fn follows_first_message(since: i64, incidents: &[Incident]) -> bool {
+    let newest = open_incidents(incidents).map(|incident| incident.from).max();
+    newest.is_some_and(|from| since > from + notifications::HOLD_MS)
+}
+
+/// Whether this is the key of a problem of an incident, whose last message says that it is over.
+fn is_part_of_incident(key: &str, now: i64, incidents: &[Incident]) -> bool {
+    let kind = OF_INCIDENTS.into_iter().find(|kind| key.split('/').next() == Some(kind.key()));
+    let is_recent = |incident: &Incident| incident.until.is_none_or(|until| now - until < HOLD_MS);
+    // A deleted service can be down without an incident.
+    kind.is_some_and(|kind| kind != ProblemKind::ServiceDown || incidents.iter().any(is_recent))
+}
+
+/// Whether this is the key of a readiness check that its node has not repeated: the node is off or in standby, or the
+/// service does not run.
+fn awaits_trial(key: &str, status: &ClusterStatus) -> bool {
+    let is_key_of = |service: &ServiceStatus, node: &NodeName| {
+        key.strip_prefix(&trial_key(&service.name, node)).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    };
+    let mut services = status.services.iter().filter(|service| key.contains(service.name.as_str()));
+    services.any(|service| {
+        let Some(node) = status.nodes.iter().find(|node| is_key_of(service, &node.name)) else { return false };
+        let mut trials = service.evidence.iter().flat_map(|it| it.standbys.iter().chain(&it.owner));
+        !trials.any(|trial| trial.node == node.name && trial.at.is_some())
+    })
 }
 
 /// The service, if this is the key of a failing client check.
@@ -183,7 +220,7 @@ impl ObservedProblems {
         let is_left_over = |one: &Problem| {
             is_down(one) && conf.as_ref().is_some_and(|conf| one.services.iter().any(|it| conf.service(it).is_none()))
         };
-        problems.retain(|problem| (is_reported(problem.kind) || is_left_over(problem)) && problem.advice.is_some());
+        problems.retain(|one| (is_reported(one.kind) || OF_INCIDENTS.contains(&one.kind)) && one.advice.is_some());
         let since = problems.iter().map(|one| (one.key.clone(), self.since.get(&one.key).copied().unwrap_or(now)));
         self.since = since.collect();
         if problems.is_empty() && self.is_settled {
@@ -194,6 +231,7 @@ impl ObservedProblems {
         let is_unanswered = |key: &str| {
             let service = checked_service(key).and_then(|name| snapshot.live()?.service(&ServiceName::parse(name)));
             service.is_some_and(|service| !has_no_failing_checks(service))
+                || snapshot.live().is_some_and(|status| awaits_trial(key, status))
         };
         let is_over = |one: &ReportedProblem| {
             acceptance_of(&one.name, &accepted).is_some()
@@ -211,7 +249,12 @@ impl ObservedProblems {
         if has_ended || !problems.is_empty() {
             let incidents = app.recent_incidents(cluster).await?;
             problems.retain(|one| !begins_with_incident(&one.key, self.since[&one.key], &incidents));
-            problems.retain(|one| !(is_down(one) && have_open_outages(&one.services, &incidents)));
+            problems.retain(|one| {
+                !OF_INCIDENTS.contains(&one.kind)
+                    || (is_left_over(one) && !have_open_outages(&one.services, &incidents))
+                    || follows_first_message(self.since[&one.key], &incidents)
+            });
+            over.retain(|one| !is_part_of_incident(&one.name, now, &incidents));
             over.retain(|one| !ends_with_incident(&one.name, now, &incidents));
         }
         let begun = Vec::from_iter(problems.iter().map(|problem| (problem, self.record_of(problem))));
@@ -271,6 +314,18 @@ mod tests {
         assert!(have_open_outages(&web, &incident(&failure, None)));
         assert!(!have_open_outages(&web, &incident(&failure, Some(200_000))));
         assert!(!have_open_outages(&[ServiceName::parse("db")], &incident(&failure, None)));
+    }
+
+    #[test]
+    fn advice_after_the_first_message_of_an_incident_has_a_message_and_no_end() {
+        let failure = json!({ "from": 101_000, "until": 103_000 });
+        let (open, over) = (incident(&failure, None), incident(&failure, Some(200_000)));
+        assert!(follows_first_message(128_000, &open) && !follows_first_message(111_000, &open));
+        assert!(!follows_first_message(128_000, &over) && !follows_first_message(128_000, &[]));
+        assert!(is_part_of_incident("node-failed/node1", 900_000, &over));
+        assert!(is_part_of_incident("service-down/service:web", 203_000, &over));
+        assert!(!is_part_of_incident("service-down/service:web", 900_000, &over));
+        assert!(!is_part_of_incident("ricci/node1", 203_000, &over));
     }
 
     #[test]
