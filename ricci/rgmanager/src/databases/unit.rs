@@ -36,7 +36,7 @@ const GUARD: &str = "trap 'kill -KILL 0' TERM; { echo 0 > /proc/self/oom_score_a
 
 /// The unit of a database's server.
 pub(super) fn name(database: &Database) -> String {
-    format!("cluster-database-{}.service", database.name)
+    format!("{}{}.service", model::agents::servers::DATABASE_UNIT_PREFIX, database.name)
 }
 
 async fn run(program: &str, arguments: &[&str], stdin: &str, wait: Duration) -> DriverResult<ProgramOutput> {

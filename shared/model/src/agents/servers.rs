@@ -73,6 +73,9 @@ pub fn all_of(conf: &Conf) -> Vec<ConfiguredServer> {
     all.into_values().collect()
 }
 
+/// How the units begin in which the cluster runs the servers of its replicated databases.
+pub const DATABASE_UNIT_PREFIX: &str = "cluster-database-";
+
 /// A service of this unit that could have a guard, and has none.
 pub fn unguarded_service(conf: &Conf, unit: &str) -> Option<ServiceName> {
     let server = all_of(conf).into_iter().find(|server| server.unit == unit && server.can_be_guarded)?;

@@ -3,11 +3,12 @@
 use std::net::IpAddr;
 
 use management::formats::commands;
+use management::health::checks::Severity;
 use management::setup::probe_port;
 use management::setup::review::{self, Finding, error, unchecked, warning};
 use management::wire::servers::{Login, Profile, ServerFacts, Settings};
 use model::agents::footprint::{FootprintItem, is_on_device, things};
-use model::agents::servers::outsiders_warning;
+use model::agents::servers::{self, outsiders_warning};
 use model::conf::services;
 use model::conf::services::client_checks::{self, CheckKind};
 use model::conf::services::start_order::start_order;
@@ -434,4 +435,24 @@ pub(super) fn of_services(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
     let others = || conf.services.iter().filter(|other| other.name != *name);
     let taken = probe_port::conflict(services::probe_port::port(&own.tree), others().flat_map(probe_port::ports_of));
     others().filter_map(conflict).take(10).chain(taken.map(|(text, remedy)| error(text, remedy))).collect()
+}
+
+/// A service that took over the unit of a replicated database would stop that database.
+pub(super) fn of_database_units(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
+    let own = servers::all_of(conf).into_iter().filter(|server| server.services.contains(name));
+    let refusal = |unit: String| {
+        error(
+            sentence!("{unit} belongs to a replicated database of this cluster", unit),
+            sentence!("Leave this unit out. The cluster already starts and stops it."),
+        )
+    };
+    own.map(|server| server.unit).filter(|unit| unit.starts_with(servers::DATABASE_UNIT_PREFIX)).map(refusal).collect()
+}
+
+/// The warnings of cluster.conf about new addresses that clients cannot use, such as a broadcast address.
+pub(super) fn of_addresses(before: &str, after: &str) -> Vec<Finding> {
+    let unusable = |text: &str| model::conf::load(text).findings.into_iter().filter(|it| it.rule == "address-unusable");
+    let known = Vec::from_iter(unusable(before).map(|it| it.text));
+    let new = unusable(after).filter(|it| !known.contains(&it.text));
+    new.map(|it| Finding { node: None, severity: Severity::Warning, text: it.text, remedy: it.hint }).collect()
 }

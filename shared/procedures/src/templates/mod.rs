@@ -26,7 +26,7 @@ use model::sentence::{Sentence, Text};
 use model::status::{ClientCheckState, ClientCheckStatus};
 
 use self::findings::Report;
-use crate::runner::cluster::{Cluster, check_edits, model};
+use crate::runner::cluster::{Cluster, check_edits, edited, model};
 use crate::runner::context::{Context, saved};
 use crate::runner::entries::{FieldError, ResourceInput, nodes_of};
 use crate::runner::failure::{Failure, Result, outdated};
@@ -157,6 +157,8 @@ pub async fn review(cluster: &dyn Cluster, wanted: &ServiceFromTemplate, text: &
         check_entries(wanted, &review.creation.service)?;
         let conf = check_edits(text, &review.creation.edits(text))?;
         review.add(findings::of_services(&conf, &assumed.name));
+        review.add(findings::of_database_units(&conf, &assumed.name));
+        review.add(findings::of_addresses(text, &edited(text, &review.creation.edits(text))?.print()));
         files::add(cluster, wanted, (&conf, &hosts), &mut review).await?;
         without_fencing::add(wanted, &conf, &findings::hosts(&reports), &mut review);
     }

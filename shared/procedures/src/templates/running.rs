@@ -24,7 +24,10 @@ pub struct RunningServers {
 
 pub async fn running_servers(cluster: &dyn Cluster, text: &str) -> Result<RunningServers> {
     let managed = servers::all_of(&model(text)?);
-    let is_managed = |it: &Profile| managed.iter().any(|own| own.unit == it.unit || it.parts.contains(&own.unit));
+    let is_managed = |it: &Profile| {
+        it.unit.starts_with(servers::DATABASE_UNIT_PREFIX)
+            || managed.iter().any(|own| own.unit == it.unit || it.parts.contains(&own.unit))
+    };
     let mut found = BTreeMap::new();
     let mut gaps = Vec::new();
     let subject = InspectServer { running: true, ..InspectServer::default() };
