@@ -27,7 +27,7 @@ pub(in crate::http) async fn check(
     cluster: Cluster,
     PostedForm { who, .. }: PostedForm,
 ) -> Page {
-    app.request_checks(&who, &cluster).await?;
+    app.check_now(&who, &cluster).await?;
     go(&app, &who, &at(&cluster, "/checks"), "ok", "Checking the cluster. The results appear below").await
 }
 

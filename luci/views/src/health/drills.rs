@@ -261,7 +261,10 @@ impl DrillPanel {
             DrillTarget::Service(service) => incident.outages.iter().any(|outage| outage.service == service.as_str()),
         };
         let own = period.and_then(|period| incidents.iter().filter(is_hit).rfind(|one| period.contains(&one.from)));
-        self.incident = own.map(|incident| IncidentView::new(incident, now_ms()));
+        self.incident = own.cloned().map(|mut incident| {
+            incident.is_drill = true;
+            IncidentView::new(&incident, now_ms())
+        });
         self
     }
 }

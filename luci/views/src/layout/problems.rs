@@ -129,6 +129,11 @@ impl ProblemView {
         self.problem.agent.as_ref().map(|agent| agent.output.as_str()).filter(|output| !output.is_empty())
     }
 
+    /// Advice such as "Run on node2:" is incomplete without its command.
+    pub fn is_unfolded(&self) -> bool {
+        !self.commands.is_empty() && self.advice.as_ref().is_some_and(|advice| advice.ends_with(':'))
+    }
+
     /// The caption of the fold; `None` if there is nothing to fold.
     pub fn fold(&self) -> Option<&'static str> {
         match (self.notes.is_empty() && self.output().is_none(), self.commands.len()) {

@@ -76,7 +76,12 @@ fn choice(service: &ServiceStatus, node: &NodeName, alarm: &Alarm) -> FileChoice
     let rejects = |node: &NodeName| rejections(service).any(|check| check.node == *node);
     // Earlier releases do not say whose files they propose; it may be those of the node itself.
     let from = proposed.as_ref().map_or(node, |source| &source.from).clone();
-    if !rejects(&from) || proposed.as_ref().is_some_and(|source| !source.version.is_empty()) {
+    let is_saved_version = proposed.as_ref().is_some_and(|source| !source.version.is_empty());
+    // The nodes test only the files of a service that runs.
+    if service.owner.is_none() && proposed.is_some() && !is_saved_version {
+        return FileChoice { source: None, correction: Some(compare_first(&service.name)) };
+    }
+    if !rejects(&from) || is_saved_version {
         return FileChoice { source: proposed, correction: None };
     }
     let passed = tests(service).filter(|check| check.state == CheckState::Passed).map(|check| check.node);
@@ -91,6 +96,16 @@ fn choice(service: &ServiceStatus, node: &NodeName, alarm: &Alarm) -> FileChoice
             correction: proposed.map(|_| sentence!("Correct the files on {node}.", node = from)),
         },
     }
+}
+
+fn compare_first(service: &ServiceName) -> Sentence {
+    let name = service.bare();
+    let command = source_command(service, &FileSource::of(&"NODE".into()));
+    sentence!(
+        "The files are not tested while {name} is stopped. Compare them, and choose the node whose files are right.",
+        name
+    )
+    .with_command(sentence!("Run:"), command)
 }
 
 fn correct_or_replace(service: &ServiceName, node: &NodeName, source: &FileSource) -> Sentence {

@@ -678,6 +678,30 @@ fn remedy_never_uses_files_that_a_server_has_rejected() {
 }
 
 #[test]
+fn remedy_prefers_no_files_of_a_stopped_service() {
+    let alarm = json!({ "kind": "files", "cause": { "id": "node2 has other files" }, "since": 1,
+                        "topic": { "type": "files", "source": { "from": "node2" } },
+                        "remedy": { "id": "Follow the proposal" }, "service": "service:web" });
+    let status = status(|all| {
+        all["nodes"][1]["alarms"] = json!([alarm]);
+        set(&mut all["services"][2], &json!({ "state": "disabled", "owner": null }));
+    });
+    let health = evaluate(&status, &[], &Records::default());
+    let [problem] = health.problems.as_slice() else { panic!("{health:#?}") };
+    assert_eq!(problem.remedies, [Remedy::CheckAgain]);
+    assert!(problem.advice.as_ref().unwrap().ends_with("--syncfiles web from=NODE"), "{problem:#?}");
+}
+
+#[test]
+fn restart_is_warned_of_the_files_that_the_owner_rejects() {
+    let trial = json!({ "node": "node1", "at": 5, "fault": { "text": "a typo" }, "is_certain": true });
+    let status = status(|all| all["services"][2]["evidence"] = json!({ "owner": trial, "standbys": [] }));
+    let restart = |name: &str| failed_trials(&status, &[model::status::Command::Restart { service: name.into() }]);
+    assert_eq!(restart("service:web"), ["web runs on node1, but may not start again: a typo"]);
+    assert!(restart("service:db").is_empty());
+}
+
+#[test]
 fn remedy_never_uses_files_that_a_strict_test_has_rejected() {
     let text = model::sentence!("{program} rejects its configuration: {cause}", program = "named", cause = "typo");
     let check = json!({ "code": "input", "node": "node2", "subject": "a", "state": "differs",

@@ -201,10 +201,13 @@ pub fn risks_of_checks(status: &ClusterStatus) -> Vec<String> {
     keys
 }
 
-/// The failed trials on the nodes to which these requests can move services, also if their risk is accepted.
+/// The failed trials on the nodes on which these requests can start services, also if their risk is accepted.
 pub fn failed_trials(status: &ClusterStatus, requests: &[Command]) -> Vec<Text> {
     let mut found = Vec::new();
     for service in status.services.iter().filter(|service| !service.frozen) {
+        let restarts = |request: &Command| matches!(request, Command::Restart { service: it } if *it == service.name);
+        let of_owner = service.evidence.iter().flat_map(|it| &it.owner).filter(|_| requests.iter().any(restarts));
+        found.extend(of_owner.filter_map(|trial| trial.problems().next()).map(|check| failure_text(service, &check)));
         for trial @ NodeTrial { node, .. } in service.evidence.iter().flat_map(|evidence| &evidence.standbys) {
             let moves_there = |request: &Command| match request {
                 Command::Standby { node } | Command::Fence { node } => service.owner.as_ref() == Some(node),
@@ -214,8 +217,7 @@ pub fn failed_trials(status: &ClusterStatus, requests: &[Command]) -> Vec<Text> 
                 _ => false,
             };
             if let Some(check) = trial.problems().next().filter(|_| requests.iter().any(moves_there)) {
-                let failure = summary(service, &check);
-                found.push(sentence!("{failure}: {cause}", failure, cause = check.text).into());
+                found.push(failure_text(service, &check));
             }
             if requests.iter().any(moves_there) {
                 let nodes = Vec::from_iter(service.owner.iter().chain([node]));
@@ -226,6 +228,10 @@ pub fn failed_trials(status: &ClusterStatus, requests: &[Command]) -> Vec<Text> 
         }
     }
     found
+}
+
+fn failure_text(service: &ServiceStatus, check: &CheckResult) -> Text {
+    sentence!("{failure}: {cause}", failure = summary(service, check), cause = check.text).into()
 }
 
 /// Why a service would get other settings in a move between these nodes.

@@ -9,7 +9,8 @@ use management::setup::guests::{GuestList, GuestQuery};
 use management::wire::api::FenceHardware;
 use model::conf::types::Node;
 use model::ids::NodeName;
-use model::sentence::Text;
+use model::sentence;
+use model::sentence::{Sentence, Text};
 use procedures::Cluster as _;
 use procedures::fence_tests::unsaved::{STATUS_OFF, power_problem, query_power};
 
@@ -20,6 +21,11 @@ use crate::repo::clusters::Cluster;
 const WAIT: Duration = Duration::from_secs(4);
 /// A form waits for the queries. The task that follows tests the remaining devices.
 const QUERIES_WAIT: Duration = Duration::from_secs(20);
+
+fn cipher_refusal(problem: Sentence) -> Text {
+    sentence!("{problem}. Nothing was saved. Under Advanced, set cipher to 3; newer BMCs may need 17 instead.", problem)
+        .into()
+}
 
 impl App {
     /// Queries the planned devices of these nodes, each from another member. Stops at the first problem, because wrong
@@ -37,7 +43,7 @@ impl App {
                 }
                 match query_power(&reach, tester, device).await {
                     Ok(tested) if tested.succeeded => match slow_board(device, tested.duration_ms) {
-                        Some(delay) => return Some(delay.into()),
+                        Some(delay) => return Some(cipher_refusal(delay)),
                         None => break,
                     },
                     Ok(tested) if tested.code == Some(STATUS_OFF) && !view.is_member(&node.name) => break,

@@ -166,6 +166,14 @@ impl App {
         Ok(self.ask_members(cluster, |ricci| async move { ricci.call(calls::REPEAT_CHECKS, &()).await }).await?.what)
     }
 
+    /// Starts the checks of luci, and has the members repeat theirs.
+    pub async fn check_now(&self, who: &Principal, cluster: &Cluster) -> Result<(), AppError> {
+        self.request_checks(who, cluster).await?;
+        // The checks of luci report the nodes that do not respond.
+        let _ = self.ask_members(cluster, |ricci| async move { ricci.call(calls::REPEAT_CHECKS, &()).await }).await;
+        Ok(())
+    }
+
     /// The next nightly check of a cluster.
     pub(crate) fn next_check(&self, cluster: &Cluster, now: i64) -> i64 {
         let minute = i64::from(self.check_hour) * 60 + cluster.id.0 * STEP_MINUTES % SPREAD_MINUTES;
