@@ -101,7 +101,7 @@ impl Engine {
         if let Some(next) = &loaded.conf {
             let refusals = [
                 ("release-too-old", joined.state.too_old_member(next)),
-                ("fencing-pending", self.outlasts_wait(next)),
+                ("fencing-pending", self.outlasts_wait(next).or_else(|| self.shortens_wait(next))),
                 ("fencing-pending", joined.state.changes_unfenced_service(&joined.conf, next)),
                 ("quorum-lost", self.costs_quorum(next)),
                 ("name-in-use", joined.state.blocked_rename(next, &joined.conf)),
@@ -161,6 +161,7 @@ impl Engine {
         let is_guarded = self.replicated().is_some_and(|state| state.supports(Feature::InterruptedOffers));
         let is_new = from == self.me && (is_guarded || self.offers.values().any(|own| own.digest == conf.digest));
         let too_long = compiled.as_ref().filter(|_| is_new).and_then(|next| self.outlasts_wait(next));
+        let too_short = compiled.as_ref().and_then(|next| self.shortens_wait(next));
         self.fold(out, |state, now, folded| {
             let Some(compiled) = compiled.filter(|_| state.members.contains_key(&from)) else { return };
             lacking = state.too_old_member(&compiled);
@@ -171,7 +172,7 @@ impl Engine {
             }
         });
         if taken {
-            self.store_offer(lacking.or(too_long), conf, out);
+            self.store_offer(lacking.or(too_long).or(too_short), conf, out);
         }
     }
 
