@@ -23,8 +23,9 @@ use crate::types::{
 /// An event. Any event may occur at any time; none of them is an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// The daemon has started. Sent once, before all events but `RosterLoaded`. `conf` is the cluster.conf on disk,
-    /// `intents` the file beside it, `started` what `Action::KeepStarted` has saved since this node booted.
+    /// The daemon has started. Sent once, before all events but `RosterLoaded` and `ServerFound`. `conf` is the
+    /// cluster.conf on disk, `intents` the file beside it, `started` what `Action::KeepStarted` has saved since this
+    /// node booted.
     Booted {
         node: NodeId,
         incarnation: Incarnation,
@@ -101,6 +102,8 @@ pub enum Event {
     ClaimHeard { claim: HolderClaim },
     /// What `Action::SaveRoster` has saved on this node. One event per database, before `Booted`.
     RosterLoaded { database: String, saved: SavedRoster },
+    /// An earlier daemon has left the server of this database running on this node. Before `Booted`.
+    ServerFound { database: String },
     /// The driver has carried out the oldest unanswered `Action::SaveRoster` of the database, or failed to.
     RosterSaved { database: String, result: Result<(), String> },
     /// The state of the copy on this node under a job: at least once for every job, then after every change.

@@ -371,6 +371,7 @@ impl Engine {
             Event::LeaveQueried { node, query, has_left } => self.leave_queries.take_answer(node, query, has_left),
             Event::RestartRequested => self.departure.restart(),
             Event::RosterLoaded { database, saved } => self.databases.handle_loaded(database, saved),
+            Event::ServerFound { database } => self.databases.handle_found(database),
             Event::RosterSaved { database, result } => self.databases.handle_saved(now, &database, result),
             Event::DatabaseObserved { database, job, observation } => {
                 self.databases.handle_observed(now, &database, job, observation)

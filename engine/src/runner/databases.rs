@@ -57,7 +57,8 @@ struct LocalCopy {
     ended_term: Option<(u64, u64)>,
     /// The state was discarded: the copy stops, whatever comes next.
     must_stop: bool,
-    /// Since the daemon started, a configuration or a roster has had a copy here. It may run without a job.
+    /// Since the daemon started, a configuration or a roster has had a copy here, or its server was found running. It
+    /// may run without a job.
     was_involved: bool,
     /// This node had the last primary, according to the shared state.
     was_primary: bool,
@@ -106,6 +107,12 @@ impl Databases {
         let disk = &mut self.copies.entry(database).or_default().disk;
         disk.may_be_sole = saved.is_sole;
         disk.saved = Some(saved);
+    }
+
+    /// The earlier daemon may have ended between the removal of the copy and its stop. Then neither cluster.conf nor
+    /// the roster shows that there was one.
+    pub(crate) fn handle_found(&mut self, database: String) {
+        self.copies.entry(database).or_default().was_involved = true;
     }
 
     pub(crate) fn handle_saved(&mut self, now: Time, database: &str, result: Result<(), String>) {

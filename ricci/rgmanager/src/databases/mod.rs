@@ -75,9 +75,11 @@ impl Databases {
         }
     }
 
-    /// The saved rosters, as the engine's first events.
+    /// The saved rosters and the servers that still run, as the engine's first events.
     pub(crate) fn load(&mut self) -> Vec<Event> {
-        self.store.load().into_iter().map(|(database, saved)| Event::RosterLoaded { database, saved }).collect()
+        let rosters = self.store.load().into_iter().map(|(database, saved)| Event::RosterLoaded { database, saved });
+        let running = self.store.databases().filter(|database| unit::exists(&unit::name(database)));
+        rosters.chain(running.map(|database| Event::ServerFound { database: database.name.clone() })).collect()
     }
 
     /// Returns when `events` may have something.

@@ -67,6 +67,11 @@ impl Store {
         read_all(&self.folder, ROSTER)
     }
 
+    /// The databases for which this node has had a job.
+    pub(super) fn databases(&self) -> impl Iterator<Item = &Database> {
+        self.known.values().map(|known| &known.database)
+    }
+
     pub(super) fn answers(&self) -> Vec<Event> {
         std::mem::take(&mut lock(&self.pending).answers)
     }

@@ -87,6 +87,11 @@ pub(super) async fn start(unit: &str, properties: &[&str], command: &[&str]) -> 
     output("systemd-run", ended.ok_or_else(|| queued.too_late())??).map(drop)
 }
 
+/// Whether systemd has the unit, which it removes when the server ends. This does not wait for systemd.
+pub(super) fn exists(unit: &str) -> bool {
+    Path::new("/run/systemd/transient").join(unit).exists()
+}
+
 /// Whether the unit may have processes.
 pub(super) async fn is_active(unit: &str) -> DriverResult<bool> {
     let state = systemctl(&["show", "--value", "--property=ActiveState", "--", unit], COMMAND_WAIT).await?;

@@ -85,6 +85,8 @@ pub struct Databases {
     models: BTreeMap<String, Model>,
     /// The rosters on the disks.
     rosters: BTreeMap<(NodeId, String), SavedRoster>,
+    /// The databases for which a node has had a job, which it keeps beside the rosters.
+    definitions: BTreeSet<(NodeId, String)>,
     /// Rosters that a daemon is saving.
     saves: BTreeMap<NodeId, VecDeque<(String, SavedRoster)>>,
     /// Nodes with a scheduled step.
@@ -108,12 +110,17 @@ impl Databases {
 }
 
 impl Sim {
-    /// A daemon is about to start: it reads the rosters.
+    /// A daemon is about to start: it reads the rosters, and looks for servers that still run.
     pub(crate) fn load_rosters(&mut self, id: NodeId) {
         let own = self.databases.rosters.iter().filter(|((node, _), _)| *node == id);
-        let events: Vec<Event> = own
-            .map(|((_, name), saved)| Event::RosterLoaded { database: name.clone(), saved: saved.clone() })
-            .collect();
+        let rosters =
+            own.map(|((_, name), saved)| Event::RosterLoaded { database: name.clone(), saved: saved.clone() });
+        let running = self.databases.models.iter().filter(|(name, model)| {
+            self.databases.definitions.contains(&(id, (*name).clone()))
+                && model.servers.get(&id).is_some_and(|server| server.runs())
+        });
+        let found = running.map(|(name, _)| Event::ServerFound { database: name.clone() });
+        let events: Vec<Event> = rosters.chain(found).collect();
         events.into_iter().for_each(|event| self.happen(id, event));
     }
 
@@ -139,6 +146,7 @@ impl Sim {
 
     pub(crate) fn run_database(&mut self, id: NodeId, job_id: JobId, job: Job) {
         self.note(|| format!("  n{id} gives its copy the role {:?} in term {}", job.role, job.term));
+        self.databases.definitions.insert((id, job.database.name.clone()));
         let model = self.databases.models.entry(job.database.name.clone()).or_default();
         if job.database.mode == ReplicationMode::Async {
             model.forget_promises();
@@ -155,6 +163,7 @@ impl Sim {
         let fate = if was_primary { "a plain server" } else { "a stopped server" };
         self.tell(|| format!("n{id}: database {database} becomes {fate}"));
         self.databases.rosters.remove(&(id, database.to_owned()));
+        self.databases.definitions.remove(&(id, database.to_owned()));
         let Some(model) = self.databases.models.get_mut(database) else { return };
         model.servers.entry(id).or_default().job = None;
         if !was_primary {
@@ -322,6 +331,7 @@ impl Sim {
         self.tell(|| format!("world: n{id} loses its saved rosters"));
         self.databases.is_damaged = true;
         self.databases.rosters.retain(|(node, _), _| *node != id);
+        self.databases.definitions.retain(|(node, _)| *node != id);
     }
 
     /// Replication to and from a node is interrupted, while corosync works.
