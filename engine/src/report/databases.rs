@@ -56,6 +56,13 @@ impl DatabaseView<'_> {
         }
     }
 
+    /// Whether a member has a replica that has not caught up with the primary.
+    pub(super) fn awaits_replica(&self) -> bool {
+        let Some(primary) = self.primary() else { return false };
+        let mut replicas = self.state.members.keys().filter(|node| **node != primary && self.involves(**node));
+        replicas.any(|node| !self.is_current(*node) || self.protection() == Protection::Alone)
+    }
+
     fn copy_status(&self, node: NodeId) -> CopyStatus {
         let name = node_name(self.conf, node);
         let is_member = self.state.members.contains_key(&node);

@@ -157,6 +157,9 @@ impl Engine {
             return Err(refusal);
         }
         let known = self.known_faults(&before.conf, silent);
+        // `settle` lets every replica catch up at once, which can really take hours, so the failures then start from
+        // the present state. A new configuration is judged by its final state.
+        let unsettled = (query.conf.is_none() && awaits_replica(&before)).then(|| before.clone());
         before.settle(&FenceFaults::default());
         before.fencing = FencingProgress::default();
         let running: Vec<&ServiceName> = before.state.services.keys().filter(|name| serves(&before, name)).collect();
@@ -167,11 +170,12 @@ impl Engine {
             trials.extend(pairs(&members, running.len())?);
         }
         let mut survival = Survival { services: running.len(), ..Survival::default() };
+        let start = unsettled.as_ref().unwrap_or(&before);
         for trial in trials {
-            let after = self.after_failure(&before, &trial, &known);
+            let after = self.after_failure(start, &trial, &known);
             if let Fault::Node { node } = &trial.fault {
                 let node = before.conf.node(node).into_iter();
-                survival.forecasts.extend(node.flat_map(|node| forecasts(&before, after.sides.first(), node)));
+                survival.forecasts.extend(node.flat_map(|node| forecasts(start, after.sides.first(), node)));
             }
             let mut found = weak_points(&before, &after, &trial, &running);
             if let ([lost], false) = (trial.lost.as_slice(), found.is_empty()) {
@@ -295,6 +299,11 @@ impl Engine {
         after.settle(faults);
         Aftermath { sides: vec![after], reunited: None, variant: None }
     }
+}
+
+fn awaits_replica(simulation: &Simulation<'_>) -> bool {
+    let Simulation { state, conf, .. } = simulation;
+    conf.services_with_database().iter().filter_map(|name| state.database(conf, name)).any(|it| it.awaits_replica())
 }
 
 fn has_dependents_without_fencing(conf: &Conf) -> bool {

@@ -325,6 +325,7 @@ impl<'a> Stage<'a> {
                 let name = ServiceName::parse(service);
                 sim.tell_why(parse_node(node)?, &name).with_context(|| format!("{node} does not know {name}"))?;
             }
+            ["survival"] => sim.tell_survival().context("no member has quorum")?,
             ["predict", node, ref rest @ ..] => {
                 let assumption = match *rest {
                     ["loss", "of", lost] => Assumption::NodeLost { node: lost.into() },

@@ -86,6 +86,25 @@ impl Sim {
         }
     }
 
+    /// For scenarios: tells the weak points, and causes each listed failure in a copy.
+    pub(crate) fn tell_survival(&mut self) -> Option<()> {
+        let world = self.calm_copy();
+        let survival = world.predict_survival(&SurvivalQuery::default(), &SilentMethods::new())?;
+        if survival.weak_points.is_empty() {
+            self.tell(|| format!("survival: {}", survival.headline().text()));
+        }
+        for point in &survival.weak_points {
+            let services = Vec::from_iter(point.services.iter().map(ToString::to_string)).join(", ");
+            let (failure, why) = (point.failure.sentence().text(), point.why().text());
+            self.tell(|| format!("survival: down if {failure}: {services}. {why}"));
+        }
+        let wrong = listed_failures(&survival).iter().find_map(|it| world.try_failure(it, &survival).err()?.violation);
+        if let Some(violation) = wrong {
+            self.violate(|| violation);
+        }
+        Some(())
+    }
+
     /// A copy in which agents and devices work, times are fixed, and a node that is off stays off.
     pub fn calm_copy(&self) -> Self {
         let mut copy = self.clone();
