@@ -276,7 +276,7 @@ impl Engine {
         let faults = fence_faults(&before.conf, trial, known);
         let mut after = self.predict_trial(before, trial, &faults);
         // What the dependents of a service leave behind while it fails over depends on whether they stop sooner.
-        if has_dependents_without_fencing(&before.conf) {
+        if has_dependents_without_fencing(&before.conf) || has_dependents_that_free_room(&before.conf) {
             let mut slow_starts = before.clone();
             slow_starts.stops_end_first = true;
             after.variant = Some(Box::new(self.predict_trial(&slow_starts, trial, &faults)));
@@ -308,6 +308,12 @@ fn awaits_replica(simulation: &Simulation<'_>) -> bool {
 
 fn has_dependents_without_fencing(conf: &Conf) -> bool {
     conf.services_without_fencing().any(|service| !conf.dependents(&service.name).is_empty())
+}
+
+/// While a dependent is stopped, another service can take its memory or its node.
+fn has_dependents_that_free_room(conf: &Conf) -> bool {
+    conf.services.iter().any(|service| !conf.dependents(&service.name).is_empty())
+        && conf.services.iter().any(|service| service.exclusive > 0 || conf.has_rules(&service.name))
 }
 
 fn has_second_link(conf: &Conf) -> bool {

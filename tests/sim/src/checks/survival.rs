@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use engine::{GuestPower, SilentMethods};
+use engine::{GuestPower, Operation, SilentMethods};
 use model::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
+use model::conf::services::start_order::start_order;
 use model::conf::types::{Conf, FenceInstance, Node, Service};
 use model::feature::Feature;
 use model::ids::{NodeId, NodeName, ServiceName};
@@ -13,7 +14,7 @@ use model::status::Command;
 use model::survival::{Fault, Survival, SurvivalQuery};
 
 use crate::rng::Rng;
-use crate::sim::{Sim, Task};
+use crate::sim::{Behaviour, Sim, Task};
 use crate::world::params::Params;
 
 /// The time between two looks at the services.
@@ -151,10 +152,33 @@ impl Sim {
         if let Some(name) = expected.difference(&outcome).next() {
             world.violate(|| format!("{name} stays down if {failure}, but was predicted to survive"));
         }
-        if let Some(name) = outcome.difference(&expected).next().filter(|_| !is_uncertain) {
+        let is_wrong = |name: &&ServiceName| !is_uncertain && !self.can_lose_race(&conf, fault, name);
+        if let Some(name) = outcome.difference(&expected).find(is_wrong) {
             world.violate(|| format!("{name} survives if {failure}, but was predicted to stay down"));
         }
         if world.violation.is_some() { Err(Box::new(world)) } else { Ok(()) }
+    }
+
+    /// Whether the service really stays down after the failure if all starts are slow, or all stops, or the stop of one
+    /// service. No prediction knows the times of agents.
+    fn can_lose_race(&self, conf: &Conf, fault: &Fault, name: &ServiceName) -> bool {
+        let all = conf.services.as_slice();
+        let single_stops = all.chunks(1).map(|one| (one, Operation::Stop));
+        let watched = BTreeSet::from([name.clone()]);
+        [(all, Operation::Start), (all, Operation::Stop)].into_iter().chain(single_stops).any(
+            |(services, operation)| {
+                let mut world = self.clone();
+                world.behaviours.clear();
+                for resource in services.iter().filter_map(|service| start_order(service).pop()) {
+                    world.behaviours.insert((None, resource.name.clone(), operation), Behaviour::Slow);
+                }
+                world.cause(conf, fault);
+                world.final_outcome(conf, &watched, &BTreeSet::new());
+                // A service that is only late has not lost.
+                world.behaviours.clear();
+                world.final_outcome(conf, &watched, &watched).is_empty() && world.violation.is_none()
+            },
+        )
     }
 
     fn first_quorate(&self) -> Option<NodeId> {
