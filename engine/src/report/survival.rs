@@ -157,6 +157,9 @@ impl Engine {
             return Err(refusal);
         }
         let known = self.known_faults(&before.conf, silent);
+        // `settle` lets every replica catch up at once, which can really take hours, so the failures then start from
+        // the present state. A new configuration is judged by its final state.
+        let unsettled = (query.conf.is_none() && awaits_replica(&before)).then(|| before.clone());
         before.settle(&FenceFaults::default());
         before.fencing = FencingProgress::default();
         let running: Vec<&ServiceName> = before.state.services.keys().filter(|name| serves(&before, name)).collect();
@@ -167,11 +170,12 @@ impl Engine {
             trials.extend(pairs(&members, running.len())?);
         }
         let mut survival = Survival { services: running.len(), ..Survival::default() };
+        let start = unsettled.as_ref().unwrap_or(&before);
         for trial in trials {
-            let after = self.after_failure(&before, &trial, &known);
+            let after = self.after_failure(start, &trial, &known);
             if let Fault::Node { node } = &trial.fault {
                 let node = before.conf.node(node).into_iter();
-                survival.forecasts.extend(node.flat_map(|node| forecasts(&before, after.sides.first(), node)));
+                survival.forecasts.extend(node.flat_map(|node| forecasts(start, after.sides.first(), node)));
             }
             let mut found = weak_points(&before, &after, &trial, &running);
             if let ([lost], false) = (trial.lost.as_slice(), found.is_empty()) {
@@ -272,7 +276,7 @@ impl Engine {
         let faults = fence_faults(&before.conf, trial, known);
         let mut after = self.predict_trial(before, trial, &faults);
         // What the dependents of a service leave behind while it fails over depends on whether they stop sooner.
-        if has_dependents_without_fencing(&before.conf) {
+        if has_dependents_without_fencing(&before.conf) || has_dependents_that_free_room(&before.conf) {
             let mut slow_starts = before.clone();
             slow_starts.stops_end_first = true;
             after.variant = Some(Box::new(self.predict_trial(&slow_starts, trial, &faults)));
@@ -297,8 +301,19 @@ impl Engine {
     }
 }
 
+fn awaits_replica(simulation: &Simulation<'_>) -> bool {
+    let Simulation { state, conf, .. } = simulation;
+    conf.services_with_database().iter().filter_map(|name| state.database(conf, name)).any(|it| it.awaits_replica())
+}
+
 fn has_dependents_without_fencing(conf: &Conf) -> bool {
     conf.services_without_fencing().any(|service| !conf.dependents(&service.name).is_empty())
+}
+
+/// While a dependent is stopped, another service can take its memory or its node.
+fn has_dependents_that_free_room(conf: &Conf) -> bool {
+    conf.services.iter().any(|service| !conf.dependents(&service.name).is_empty())
+        && conf.services.iter().any(|service| service.exclusive > 0 || conf.has_rules(&service.name))
 }
 
 fn has_second_link(conf: &Conf) -> bool {
