@@ -256,13 +256,10 @@ async fn preview_creates_nothing_and_names_what_is_missing() {
         let refused = stage.review(&[&app[..], &[more]].concat()).await;
         assert!(refused.status == 422 && refused.text().contains(words), "{}", refused.text());
     }
-    for (more, words) in [
-        (("a-ip-address", "10.0.0.255/24"), "10.0.0.255 is not a valid host address"),
-        (("further-unit", "cluster-database-db.service"), "belongs to a replicated database of this cluster"),
-    ] {
-        let preview = stage.review(&[&app[..], &[more]].concat()).await.text();
-        assert!(preview.contains(words), "{preview}");
-    }
+    let broadcast = stage.review(&[&app[..], &[("a-ip-address", "10.0.0.255/24")]].concat()).await.text();
+    assert!(broadcast.contains("10.0.0.255 is not a valid host address"), "{broadcast}");
+    let database = stage.review(&[app[0], app[1], ("a-program-unit", "cluster-database-db.service"), app[3]]).await;
+    assert!(database.text().contains("belongs to a replicated database of this cluster"), "{}", database.text());
     let listed = stage.review(&[&app[..], &[("data", "/dev/disk/by-id/wwn-1")]].concat()).await.text();
     assert!(listed.contains("file system on the blank disk /dev/disk/by-id/wwn-1"), "{listed}");
     let digest = stage.review(&app).await.hidden("accept-draft").expect("a preview without findings");
