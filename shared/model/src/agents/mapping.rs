@@ -629,7 +629,7 @@ mod tests {
             samples.iter().map(|(kind, attributes)| format!("{kind}: {}", told(kind, attributes))).collect();
         expect![[r#"
             ip: ocf:heartbeat:IPaddr2 cidr_netmask=24 ip=10.0.0.1
-            ip: ocf:heartbeat:IPaddr2 ip=fd00::1 nic=eth1
+            ip: ocf:heartbeat:IPaddr2 ip=fd00::1 lvs_ipv6_addrlabel=true nic=eth1
             fs: ocf:heartbeat:Filesystem device=/dev/vg/data directory=/srv force_unmount=true fstype=ext4 options=noatime run_fsck=force
             fs: ocf:heartbeat:Filesystem device=LABEL=d directory=/srv force_unmount=false
             clusterfs: ocf:ricci:Filesystem device=/dev/vg/g directory=/gfs force_unmount=false fstype=gfs2
