@@ -11,9 +11,8 @@ use axum::response::{Html, IntoResponse, Response};
 use futures_util::StreamExt as _;
 use views::layout::error::ErrorPage;
 
-use super::BODY_MAX_BYTES;
 use super::api::problem::{self, ApiError};
-use super::layout::error::{PageError, TOO_LARGE};
+use super::layout::error::{BODY_MAX_BYTES, PageError, TOO_LARGE};
 
 /// The refusal of an upload waits this long for its end.
 const DISCARD_WAIT: Duration = Duration::from_secs(5);

@@ -40,15 +40,13 @@ use tower_http::set_header::SetResponseHeaderLayer;
 use tower_http::trace::TraceLayer;
 
 use self::auth::{get, post};
+use self::layout::error::BODY_MAX_BYTES;
 use self::state::RouterState;
 
 pub use auth::{AccessRule, Route};
 pub use layout::error::PageError;
 pub use manual::topics::help_for_route;
 pub use session::{PostedForm, SESSION_COOKIE};
-
-/// Maximum size of a form: a cluster.conf of 1 MiB with every byte escaped.
-const BODY_MAX_BYTES: usize = 4 * 1024 * 1024;
 
 /// No external and no inline resources.
 const CSP: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \

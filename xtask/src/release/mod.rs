@@ -25,7 +25,7 @@ pub(crate) struct Options {
     /// The address at which the web server will serve the folder.
     #[arg(long, value_parser = parse_url)]
     url: String,
-    /// Who is responsible for the packages, as "Name <address>".
+    /// Who is responsible for the packages, as `Name <address>`.
     #[arg(long, value_parser = parse_maintainer)]
     maintainer: String,
     /// The signing key: its fingerprint or address in your GnuPG keyring.

@@ -12,6 +12,9 @@ use model::sentence;
 use model::sentence::Text;
 use views::layout::error::ErrorPage;
 
+/// Maximum size of a form: a cluster.conf of 1 MiB with every byte escaped.
+pub(in crate::http) const BODY_MAX_BYTES: usize = 4 * 1024 * 1024;
+
 /// The limit in this message must match `BODY_MAX_BYTES`.
 pub(in crate::http) const TOO_LARGE: &str = "The request is too large: at most 4 MiB. Nothing was changed.";
 

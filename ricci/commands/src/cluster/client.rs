@@ -107,7 +107,7 @@ impl Client {
         self.next_reply(limit.saturating_sub(begun.elapsed()))
     }
 
-    /// Sends a new configuration ([`Ask::PutConf`]) and waits until all members have saved it.
+    /// Sends a new configuration ([`SocketRequest::PutConf`]) and waits until all members have saved it.
     pub fn put_conf(&mut self, ask: &SocketRequest) -> Result<Reply, AskError> {
         match self.ask(ask, NOTICE_AFTER) {
             Err(AskError::Late { .. }) => {
@@ -120,7 +120,7 @@ impl Client {
         }
     }
 
-    /// Waits for the next response to a request that has several ([`Ask::Watch`]).
+    /// Waits for the next response to a request that has several ([`SocketRequest::Watch`]).
     pub fn next_reply(&mut self, limit: Duration) -> Result<Reply, AskError> {
         let begun = Instant::now();
         let failed = |source: io::Error| match source.kind() {
