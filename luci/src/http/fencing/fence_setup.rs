@@ -230,7 +230,8 @@ async fn save_without_fencing(app: &App, who: Principal, working: &WorkingConf, 
         }
         let to = at(cluster, "/add-service");
         let Some(edit) = working.conf.shorten_token() else { return Ok(NextPage::Page(to)) };
-        let message = sentence!("corosync's token timeout shortened for services that fail over without fencing");
+        let message =
+            sentence!("the cluster's token timeout was shortened, because services fail over without fencing");
         let done = app.change_conf(&who, cluster, fields.base()?, &message, |_| Ok(vec![edit])).await?;
         Ok(NextPage::version(to, sentence!("Token timeout shortened"), done))
     };

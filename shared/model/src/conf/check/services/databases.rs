@@ -168,7 +168,12 @@ fn check_backup(ctx: &mut Context<'_>, database: ElementId) {
         ),
         (Ok(_), None) => return,
     };
-    ctx.error(RULE, document.place(database), sentence!("{name} is not valid for backups", name), hint);
+    ctx.error(
+        RULE,
+        document.place(database),
+        sentence!("the backups of this database cannot use the setting {name} as it is", name),
+        hint,
+    );
 }
 
 /// With a lower number, a node that was off during the restore would count its former data as a copy.
