@@ -7,6 +7,7 @@ mod event_filter;
 mod events;
 mod factors;
 mod incidents;
+mod last_change;
 mod logs;
 mod moves;
 mod named;

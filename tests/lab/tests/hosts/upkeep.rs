@@ -68,10 +68,12 @@ struct MaintenanceFixture {
 
 /// The current package with a higher version number, as an upgrade for `apt`.
 fn next_package(folder: &Path) {
-    let archives = fs::read_dir(built_programs().unwrap().join("debian")).unwrap();
-    let mut archives = archives.map(|entry| entry.unwrap().path());
+    // The debug packages and the optimised ones; the image has those that were made last.
+    let folders = ["debian", "../debian"].map(|name| fs::read_dir(built_programs().unwrap().join(name)));
+    let archives = folders.into_iter().flatten().flatten().map(|entry| entry.unwrap().path());
     let is_ricci = |path: &PathBuf| path.file_name().unwrap().to_string_lossy().starts_with("ricci_");
-    let today = archives.find(is_ricci).expect("the image was made from a package of ricci");
+    let today = archives.filter(is_ricci).max_by_key(|path| fs::metadata(path).unwrap().modified().unwrap());
+    let today = today.expect("the image was made from a package of ricci");
     let tree = folder.join("tree");
     let run = |command: &mut Command| assert!(command.status().unwrap().success());
     run(Command::new("dpkg-deb").arg("--raw-extract").arg(today).arg(&tree));
