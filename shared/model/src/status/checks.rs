@@ -185,8 +185,9 @@ impl CheckResult {
     /// A check that has found something. Each text is a risk of its own.
     pub fn new(code: CheckCode, node: &NodeName, text: impl Into<Text>) -> Self {
         let text = text.into();
+        let released = text.sentence().map_or_else(|| text.to_string(), |it| super::risk_wording::released(it).text());
         // Agents print times and process IDs.
-        let lasting = text.replace(|letter: char| code == CheckCode::Agent && letter.is_ascii_digit(), "");
+        let lasting = released.replace(|letter: char| code == CheckCode::Agent && letter.is_ascii_digit(), "");
         let subject = format!("{}-{:.8}", code.row().name, crate::conf::digest(&lasting).0);
         Self { code, node: node.clone(), subject, state: code.found(), text, is_certain: false, advice: None }
     }

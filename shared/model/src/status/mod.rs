@@ -15,6 +15,7 @@ mod fencing;
 pub mod legacy_texts;
 mod prerequisites;
 mod requests;
+mod risk_wording;
 pub mod risks;
 mod services;
 pub mod task_marks;

@@ -307,11 +307,17 @@ mod tests {
             ("<database name='db' type='redis'><setting name='a' value='1&#10;b'/></database>", "the setting \"a\""),
             ("<database name='db' type='postgresql'><access rule='host all'/></database>", "the access rule"),
             ("<database name='db' type='mariadb'><access rule='local all all peer'/></database>", "the access rule"),
-            ("<database name='db' type='redis' backup_repository='/b'/>", "backup_repository is not valid"),
-            ("<database name='db' type='postgresql' backup_repository='s3://b'/>", "backup_endpoint is not valid"),
+            (
+                "<database name='db' type='redis' backup_repository='/b'/>",
+                "the backups of this database cannot use the setting backup_repository",
+            ),
+            (
+                "<database name='db' type='postgresql' backup_repository='s3://b'/>",
+                "the backups of this database cannot use the setting backup_endpoint",
+            ),
             (
                 "<database name='db' type='postgresql' backup_repository='/b'><setting name='archive_mode'/></database>",
-                "archive_mode is not valid",
+                "the backups of this database cannot use the setting archive_mode",
             ),
             ("<setting name='a' value='1'/>", "<setting> cannot be inside <service>"),
             ("<database name='a' type='redis'/><database name='b' type='redis'/>", "a service can have only one"),
