@@ -1,3 +1,5 @@
+//! Which change the overview offers to undo.
+
 use views::overview::pages::LastChange;
 
 #[test]
