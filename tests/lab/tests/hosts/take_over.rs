@@ -136,7 +136,7 @@ fn pacemaker_cluster_is_taken_over_survives_a_power_cut_and_is_handed_back() {
 
     site.unnoticed("node2", || {
         site.run(1, "ccs --addservice extra; ccs --addsubservice extra ip address=10.77.0.101/24");
-        site.refusal("ccs -h node1 --hand-back", "the resources of service:extra differ");
+        site.refusal("ccs -h node1 --hand-back", "the resources of service:extra have changed");
         site.run(1, "ccs --rmservice extra");
         site.wait(1, "! clustat | grep -q extra");
         site.on_all("cp -a /var/lib/ricci/take-over record");
