@@ -11,7 +11,8 @@ fn recording_the_id_of_a_database_is_no_change_to_undo() {
         );
         model::conf::load_view(&text).unwrap()
     };
-    let (new, recorded) = (conf("", ""), conf("data_id='7'", ""));
+    let new = conf("", "");
+    let recorded = conf("data_id='7'", "");
     assert!(LastChange::is_bookkeeping(&new, &recorded));
     assert!(!LastChange::is_bookkeeping(&new, &conf("data_id='7'", "<service name='web'/>")));
     assert!(!LastChange::is_bookkeeping(&recorded, &conf("data_id='8'", "")));

@@ -96,7 +96,8 @@ impl Sim {
         }
         for point in &survival.weak_points {
             let services = Vec::from_iter(point.services.iter().map(ToString::to_string)).join(", ");
-            let (failure, why) = (point.failure.sentence().text(), point.why().text());
+            let failure = point.failure.sentence().text();
+            let why = point.why().text();
             self.tell(|| format!("survival: down if {failure}: {services}. {why}"));
         }
         let wrong = listed_failures(&survival).iter().find_map(|it| world.try_failure(it, &survival).err()?.violation);

@@ -319,7 +319,8 @@ mod tests {
     #[test]
     fn advice_after_the_first_message_of_an_incident_has_a_message_and_no_end() {
         let failure = json!({ "from": 101_000, "until": 103_000 });
-        let (open, over) = (incident(&failure, None), incident(&failure, Some(200_000)));
+        let open = incident(&failure, None);
+        let over = incident(&failure, Some(200_000));
         assert!(follows_first_message(128_000, &open) && !follows_first_message(111_000, &open));
         assert!(!follows_first_message(128_000, &over) && !follows_first_message(128_000, &[]));
         assert!(is_part_of_incident("node-failed/node1", 900_000, &over));

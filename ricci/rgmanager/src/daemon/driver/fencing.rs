@@ -32,7 +32,8 @@ pub(super) struct Fencing {
 
 struct RunningAttempt {
     abort: CancellationToken,
-    /// The node can only come back by other means. An agent that reboots it may still be about to report that.
+    /// Whether the attempt is canceled when the node joins again. Not set if the agent itself may have rebooted the
+    /// node, because its report then proves the fence method.
     ends_on_join: bool,
 }
 
