@@ -29,10 +29,10 @@ pub(crate) const RUNS_INSTALLED: &str =
     "cmp -s /proc/$(systemctl show --value -p MainPID rgmanager)/exe /usr/sbin/rgmanager";
 
 /// A folder with a keyring, in which releases are made.
-struct Publisher(tempfile::TempDir);
+pub(crate) struct Publisher(tempfile::TempDir);
 
 impl Publisher {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let publisher = Self(tempfile::tempdir().unwrap());
         publisher.sh_ok(
             "mkdir -m 700 keys; for name in release other; do \
@@ -66,14 +66,14 @@ impl Publisher {
     }
 
     /// Publishes this build in the folder `site`.
-    fn release_build(&self, revision: u32) {
+    pub(crate) fn release_build(&self, revision: u32) {
         let programs = built_programs().unwrap();
         let options = format!("--programs '{}' --revision {revision} --skip dnf,lint,manual", programs.display());
         self.sh_ok(&format!("release site {options}"));
     }
 
     /// Serves the folder `site` at `URL`.
-    fn serve(&self, lab: &Lab) -> BackgroundCommand {
+    pub(crate) fn serve(&self, lab: &Lab) -> BackgroundCommand {
         let site = self.path("site").to_string_lossy().into_owned();
         let server = ["python3", "-m", "http.server", "--directory", &site, "8000"];
         let server = lab.spawn(Endpoint::Client, &server, &self.path("server.log")).unwrap();
@@ -90,7 +90,7 @@ impl Drop for Publisher {
 }
 
 /// The blocks of commands in a section of a document.
-fn commands(document: &str, heading: &str) -> Vec<Vec<String>> {
+pub(crate) fn commands(document: &str, heading: &str) -> Vec<Vec<String>> {
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(document)).unwrap();
     let section = text.split("\n## ").find(|section| section.starts_with(heading)).unwrap();
     let blocks = section.split("\n\n").filter(|block| block.starts_with("    "));
@@ -122,11 +122,16 @@ fn type_all(lab: &Lab, host: usize, commands: &[String]) -> String {
 }
 
 /// Debian's own repository is out of reach, so the hosts keep what our packages depend on.
-fn remove_product(lab: &Lab, host: usize) {
+pub(crate) fn remove_product(lab: &Lab, host: usize) {
     let script = "dpkg --purge heartbeat-compat pacemaker-compat cluster-witness ricci luci && userdel ricci && \
         userdel luci && rm -rf /etc/cluster /var/lib/ricci /var/lib/luci /etc/apt/sources.list /etc/apt/sources.list.d/*";
     lab.sh_ok(Endpoint::Host(host), script).unwrap();
     lab.put(host, "/var/www/html/index.html", format!("{}\n", host_name(host)), 0o644).unwrap();
+}
+
+/// Adds the repository of the `Publisher` to apt's sources, as the README does.
+pub(crate) fn add_repository(lab: &Lab, host: usize) {
+    type_all(lab, host, &commands("README.md", "Install")[2][..1]);
 }
 
 fn refuse_forgeries(lab: &Lab, publisher: &Publisher) {
@@ -332,10 +337,10 @@ fn upgrade_with_apt(commit: &str) -> anyhow::Result<()> {
         db.explained(wait_for("the armed watchdogs", db.limit, armed))
     };
 
-    let add_repository = commands("README.md", "Install").remove(2).remove(0);
     for host in hosts {
         are_armed(host)?;
-        type_all(lab, host, &[add_repository.clone(), "apt update".into(), "apt upgrade".into()]);
+        add_repository(lab, host);
+        type_all(lab, host, &["apt update".into(), "apt upgrade".into()]);
         db.sh(host, &format!("! {RUNS_INSTALLED} && systemctl reload rgmanager"))?;
         db.explained(wait_for("the new daemon", db.limit, || lab.sh_ok(Endpoint::Host(host), RUNS_INSTALLED).ok()))?;
         let seen_from_host: Vec<usize> = [host].into_iter().chain(db.cluster.others(host)).collect();

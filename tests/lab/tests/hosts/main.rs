@@ -84,6 +84,7 @@ mod unchecked;
 mod unit_forms;
 mod unit_jobs;
 mod unit_speed;
+mod upgrade;
 mod upkeep;
 mod verdicts;
 mod watchdog;

@@ -18,18 +18,18 @@ const COUNTER: &str =
     "#!/bin/sh\ncase \"$*\" in *' restore '*) echo >> /tmp/restores;; esac\nexec /usr/bin/pgbackrest \"$@\"\n";
 
 /// Returns the option for a restore up to this commit.
-fn insert(db: &DatabaseCluster, number: u64) -> Result<String> {
+pub(crate) fn insert(db: &DatabaseCluster, number: u64) -> Result<String> {
     client(db, &format!("{} insert into numbers values ({number}) on conflict do nothing;", POSTGRESQL.create))?;
     time(SystemTime::now() + Duration::from_millis(1))
 }
 
-fn expect_rows(db: &DatabaseCluster, expected: &[u64]) -> Result<()> {
+pub(crate) fn expect_rows(db: &DatabaseCluster, expected: &[u64]) -> Result<()> {
     let rows = Vec::from_iter(numbers(&client(db, POSTGRESQL.list)?));
     ensure!(rows == expected, "the rows are {rows:?} instead of {expected:?}");
     Ok(())
 }
 
-fn wait_sh(db: &DatabaseCluster, host: usize, script: &str) -> Result<String> {
+pub(crate) fn wait_sh(db: &DatabaseCluster, host: usize, script: &str) -> Result<String> {
     db.explained(wait_for(script, db.limit, || db.cluster.lab.sh_ok(Endpoint::Host(host), script).ok()))
 }
 
@@ -40,7 +40,7 @@ fn archive(db: &DatabaseCluster, primary: usize) -> Result<String> {
 }
 
 /// The restorable period begins up to a second after the end of a backup.
-fn back_up(db: &DatabaseCluster, words: &str) -> Result<()> {
+pub(crate) fn back_up(db: &DatabaseCluster, words: &str) -> Result<()> {
     ccs(db, 1, words)?;
     client(db, "select pg_sleep(1);").map(drop)
 }

@@ -10,7 +10,7 @@ use lab::{Endpoint, LabOptions, wait_for};
 
 use crate::advice::{SOON, shows};
 
-const SITE: &str = "/etc/nginx/conf.d/site.conf";
+pub(crate) const SITE: &str = "/etc/nginx/conf.d/site.conf";
 const PROBLEMS: &str = "clustat --problems --try";
 
 fn sh(cluster: &Cluster, host: usize, line: &str) -> String {
@@ -38,7 +38,7 @@ fn add_web(options: &str) -> String {
     format!("ccs -h node1 -p westos --addfromtemplate web template=nginx address={SERVICE_ADDRESS}/24 {options}")
 }
 
-fn site(word: &str) -> String {
+pub(crate) fn site(word: &str) -> String {
     format!("echo 'server {{ listen 81; return 200 {word}; }}' >{SITE}")
 }
 
