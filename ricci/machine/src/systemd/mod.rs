@@ -20,6 +20,7 @@ mod unit_cache;
 use std::io;
 use std::path::Path;
 use std::process::Stdio;
+use std::time::Duration;
 
 use tokio::process::Child;
 
@@ -30,6 +31,9 @@ pub use names::{groups_instances, is_needed_by_node, redirects, unit_of_script};
 pub use reloads::{LoadTimes, Reloads};
 pub use server::{Connections, Server, UNITS_MAX};
 pub use unit::{Transition, Unit};
+
+/// The recovery of a service waits meanwhile.
+const SYNC_WAIT: Duration = Duration::from_secs(3);
 
 /// Whether systemd runs on this machine (sd_booted(3)).
 pub fn is_running() -> bool {
@@ -54,6 +58,13 @@ pub fn read_journal(arguments: &[String]) -> io::Result<Child> {
         .stderr(Stdio::piped())
         .kill_on_drop(true)
         .spawn()
+}
+
+/// Waits until journald has stored what programs have written so far, or until a short time has passed.
+pub async fn sync_journal() {
+    if let Ok(mut journalctl) = read_journal(&["--sync".to_owned()]) {
+        drop(tokio::time::timeout(SYNC_WAIT, journalctl.wait()).await);
+    }
 }
 
 /// Parses text as a message of systemd and as a unit file. Only for tests with malformed input.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use machine::process::inheriting::{self, GroupGuard};
 use machine::process::{ProgramOutput, Run};
-use machine::systemd::systemctl;
+use machine::systemd::{sync_journal, systemctl};
 use management::formats::quotes;
 use model::conf::services::databases::Database;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -127,7 +127,7 @@ pub(super) async fn signal(unit: &str, signal: &str) {
 
 /// The last lines of the unit's last run that contain one of these words.
 pub(super) async fn last_words(unit: &str, words: &[&str]) -> String {
-    drop(run("journalctl", &["--sync"], "", COMMAND_WAIT).await);
+    sync_journal().await;
     let arguments = ["--unit", unit, "--lines=30", "--output=cat", "--no-pager"];
     let log = run("journalctl", &arguments, "", COMMAND_WAIT).await.map(|ended| ended.stdout).unwrap_or_default();
     let log = quotes::hide(&log);

@@ -103,6 +103,18 @@ fn start_that_systemd_refuses_quotes_no_earlier_start() {
 }
 
 #[test]
+fn failed_start_quotes_the_server_although_journald_lags() {
+    let setup = r#"printf '%s\n' [Service] Type=oneshot RemainAfterExit=1 \
+        'ExecStart=/bin/sh -c "[ %H = node1 ] || { echo cannot open the spool; touch /run/failed; false; }"' \
+        >/etc/systemd/system/app.service"#;
+    let cluster = &cluster_with(ClusterOptions::web(2), setup, &[("app", "<systemd name='app' unit='app.service'/>")]);
+    let lag = "until test -e /run/failed; do sleep 0.1; done; sleep 1; systemctl kill -s CONT systemd-journald";
+    sh(cluster, 2, &format!("systemd-run sh -c '{lag}' && systemctl kill -s STOP systemd-journald"));
+    let said = sh(cluster, 1, "clusvcadm -r app -m node2 2>&1 || true");
+    assert!(said.contains("cannot open the spool"), "{said}");
+}
+
+#[test]
 fn standby_keeps_its_problem_through_a_move() {
     let cluster = &cluster(&[("web", NGINX)]);
     sh(cluster, 2, "chmod 700 /var/www/html");

@@ -8,7 +8,7 @@ use engine::Operation;
 use machine::mutex::lock;
 use machine::process::{self, ProcessResult, Program, Termination, essentials};
 use machine::systemd::{
-    ANSWER_WAIT, Bus, BusError, Connections, Server, Transition, Unit, groups_instances, systemctl,
+    ANSWER_WAIT, Bus, BusError, Connections, Server, Transition, Unit, groups_instances, sync_journal, systemctl,
 };
 use model::ids::ServiceName;
 use model::sentence::Sentence;
@@ -363,6 +363,10 @@ impl<'a> Resource<'a> {
     }
 
     async fn status_with(&self, lines: &str, unit: &Unit, wait: Duration) -> String {
+        // On a busy node, journald may lag behind the server. After a failed check, a quick repair matters more.
+        if self.spec.operation != Operation::Monitor {
+            sync_journal().await;
+        }
         let status = ["status", lines, "--output=cat", "--no-pager", "--full", "--", &unit.id];
         self.call(&status, Some(wait)).await.output
     }
