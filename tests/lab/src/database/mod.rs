@@ -112,6 +112,11 @@ impl DatabaseCluster {
         self.wait_copies(&self.hosts())
     }
 
+    /// Restores a host whose fencing may still be under way, and may cut its power again during the boot.
+    pub fn restore(&self, host: usize) -> Result<()> {
+        self.explained(wait_for("the host to be on", self.limit, || self.cluster.lab.restore(host).ok().map(drop)))
+    }
+
     pub fn writer(&self) -> Result<Writer> {
         self.explained(Writer::start(&self.cluster.lab, self.dialect, self.limit))
     }

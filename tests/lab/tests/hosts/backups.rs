@@ -145,7 +145,7 @@ fn story(db: &DatabaseCluster, repository: &str) -> Result<()> {
 
     // It cannot get a new copy yet, and its former one must not count.
     let rule = "ipproto tcp dport 5432 prohibit";
-    wait_for("the host to be on", db.limit, || lab.restore(away).ok().map(drop))?;
+    db.restore(away)?;
     wait_for("the host to answer", db.limit, || db.sh(away, &format!("ip rule add {rule}")).ok())?;
     db.sh(away, "systemctl enable --quiet --now rgmanager")?;
     let has_no_copy = |role| matches!(role, CopyRole::Empty | CopyRole::Copying | CopyRole::Failed);

@@ -32,11 +32,6 @@ fn wait_successor(db: &DatabaseCluster, host: usize, old: usize) -> Result<Strin
     })
 }
 
-/// The fence device may be switching the host on at this moment.
-fn restore(db: &DatabaseCluster, host: usize) -> Result<()> {
-    wait_for("the host to be on", db.limit, || db.cluster.lab.restore(host).ok().map(drop))
-}
-
 /// A standby that cannot reach the primary is made writable, and the primary loses power. Later, the folder of a
 /// running standby is emptied. Returns the primary.
 fn stray_copy_loses_nothing(
@@ -60,7 +55,7 @@ fn stray_copy_loses_nothing(
     wait_problem(db, good, &format!("on node{stray} was promoted or changed outside of the cluster"), true)?;
 
     db.sh(stray, &format!("ip rule del {rule}"))?;
-    restore(db, primary)?;
+    db.restore(primary)?;
     db.healthy()?;
     wait_problem(db, good, ".stray. Save what you need", true)?;
     db.sh(stray, &format!("test -f {folder}.stray/rgmanager.mark && rm -r {folder}.stray"))?;
@@ -202,7 +197,7 @@ fn postgresql_copies_start_despite_a_transaction_with_many_subtransactions() -> 
     db.local(second, "set synchronous_commit = local; create table unconfirmed ();")?;
     lab.power_off(second)?;
     db.wait_copies(&[3 - second])?;
-    restore(&db, second)?;
+    db.restore(second)?;
     ensure!(
         db.healthy()? == 3 - second && !db.cluster.log(second).contains("needs a new replica"),
         "{}",

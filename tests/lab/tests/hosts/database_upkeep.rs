@@ -98,7 +98,7 @@ fn postgresql_gets_access_rules_on_all_copies_and_restarts_with_a_refused_one() 
     let standby = db.cluster.others(db.healthy()?)[0];
     db.cluster.lab.power_off(standby)?;
     db.wait_copies(&db.cluster.others(standby))?;
-    db.cluster.lab.restore(standby)?;
+    db.restore(standby)?;
     db.healthy()?;
     are_in_force()?;
     db.sh(1, &format!("{CCS} --setaccess db ''"))?;

@@ -417,7 +417,7 @@ fn power_cut_during_a_restore_keeps_the_data_and_frees_the_room() -> Result<()> 
     lab.power_off(primary)?;
     db.wait_copies(&[other])?;
     expect_rows(&db, &[1, 2])?;
-    wait_for("the host to be on", db.limit, || lab.restore(primary).ok().map(drop))?;
+    db.restore(primary)?;
     db.healthy()?;
     wait_sh(&db, primary, &format!("! ls -d {DATA}.restored*"))?;
     // The claim of the lost task has to expire.
