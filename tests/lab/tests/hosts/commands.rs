@@ -33,6 +33,12 @@ impl Day {
         assert_eq!(told, (code, out.to_owned(), String::new()), "{line} on host {host}\n{}", self.cluster.log(host));
     }
 
+    /// For a query after a request on another host. Each member applies a message in its own time.
+    fn soon_says(&self, host: usize, line: &str, code: i32, out: &str) {
+        drop(wait_for(line, SOON, || (self.run(host, line).1 == out).then_some(())));
+        self.says(host, line, code, out);
+    }
+
     fn tells(&self, host: usize, line: &str, code: i32, err: &str) {
         let told = self.run(host, line);
         assert_eq!(told, (code, String::new(), err.to_owned()), "{line} on host {host}\n{}", self.cluster.log(host));
@@ -63,7 +69,7 @@ fn commands_move_stop_freeze_and_show_services() {
     assert_eq!((code, out.as_str()), (245, "Local machine disabling service:web...Failure: Service is frozen\n"));
     day.says(owner, "clusvcadm -U web", 0, "Local machine unfreezing service:web...Success\n");
     day.says(owner, "clusvcadm -s web", 0, "Local machine stopping service:web...Success\n");
-    day.says(others[1], "clustat -s web", 110, &row(&format!("({here})"), "stopped"));
+    day.soon_says(others[1], "clustat -s web", 110, &row(&format!("({here})"), "stopped"));
     let (code, plan, _) = day.run(owner, &format!("clusvcadm --plan -e web -m {there}"));
     assert!(code == 0 && plan.ends_with(&format!("Result:\n  service:web: stopped -> started on {there}\n")), "{plan}");
     let running = format!("service:web is now running on {there}\n");
@@ -82,8 +88,9 @@ fn commands_move_stop_freeze_and_show_services() {
     );
 
     day.says(1, "clusvcadm -l", 0, "Resource groups locked\n");
-    day.says(2, "clusvcadm -S", 0, "Resource groups locked\n");
+    day.soon_says(2, "clusvcadm -S", 0, "Resource groups locked\n");
     day.says(3, "clusvcadm -u", 0, "Resource groups unlocked\n");
+    day.soon_says(1, "clusvcadm -S", 0, "Resource groups unlocked\n");
     let (code, out, _) = day.run(1, &format!("clustat --what-if-lost {there}"));
     let (before, after) = (format!("service:web: started on {there} -> started on "), "Prediction, assuming");
     assert!(code == 0 && out.starts_with(after) && out.contains(&before), "{out}");

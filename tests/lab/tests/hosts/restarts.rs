@@ -21,10 +21,11 @@ fn poll(cluster: &Cluster) -> HttpPoller {
     cluster.lab.poll_http(SocketAddrV4::new(SERVICE_ADDRESS.parse().unwrap(), 80), "/").unwrap()
 }
 
-/// The oldest process with that name; forked children share the name until they execute an agent.
+/// The main process of the running unit. Its `ExecStopPost` commands have the name `rgmanager`, too.
 fn daemon(cluster: &Cluster, host: usize) -> Option<String> {
-    let found = cluster.lab.sh(Endpoint::Host(host), "pgrep -o -x rgmanager").ok()?;
-    found.ok().then(|| found.stdout.trim().to_owned())
+    let shown = cluster.lab.sh_ok(Endpoint::Host(host), "systemctl show -p MainPID,SubState rgmanager").ok()?;
+    let pid = shown.lines().find_map(|line| line.strip_prefix("MainPID="))?;
+    shown.contains("SubState=running").then(|| pid.to_owned())
 }
 
 /// Sends `kill -9` and waits until the replacement daemon responds as a member.
