@@ -80,6 +80,20 @@ pub(crate) fn refused(refusal: Refusal) -> Prediction {
     Prediction { refused: Some(refusal), steps: Vec::new(), changes: Vec::new() }
 }
 
+/// The start or the stop of a service.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum AgentWork {
+    Start(ServiceName),
+    Stop(ServiceName),
+}
+
+impl AgentWork {
+    fn of(report: &Report) -> Self {
+        let service = report.service.clone();
+        if report.outcome == ReportOutcome::Stopped { Self::Stop(service) } else { Self::Start(service) }
+    }
+}
+
 #[derive(Clone)]
 pub(super) struct Simulation<'a> {
     pub(super) state: ReplicatedState,
@@ -93,6 +107,10 @@ pub(super) struct Simulation<'a> {
     pub(super) fencing: FencingProgress,
     /// Starts take longer than stops. Otherwise both end at the same moment.
     pub(super) stops_end_first: bool,
+    /// This work ends only when nothing else is left to do.
+    pub(super) slow_work: BTreeSet<AgentWork>,
+    /// The work that has ended since the last loss of nodes.
+    pub(super) finished_work: BTreeSet<AgentWork>,
     steps: Vec<Fact>,
 }
 
@@ -112,6 +130,8 @@ impl<'a> Simulation<'a> {
             ring: engine.ring.members.clone(),
             fencing: FencingProgress::default(),
             stops_end_first: false,
+            slow_work: BTreeSet::new(),
+            finished_work: BTreeSet::new(),
             steps: Vec::new(),
         }
     }
@@ -170,6 +190,7 @@ impl<'a> Simulation<'a> {
     /// The nodes lose power at the same moment.
     pub(super) fn lose_all(&mut self, nodes: &[NodeId]) {
         let at = self.now;
+        self.finished_work.clear();
         self.ring.retain(|other| !nodes.contains(other));
         let seen = LossDetection { at, reason: LeftReason::NodeDown, quorum_back: None };
         self.losses.extend(nodes.iter().map(|id| (*id, seen)));
@@ -309,7 +330,7 @@ impl<'a> Simulation<'a> {
             // Placement rules react to a move when it is decided, long before its agents have finished.
             let mut reported = false;
             if decided == 0 || !has_rules {
-                reported = self.report();
+                reported = self.report(decided == 0);
                 // A failover without fencing is quicker than a fence agent.
                 if !(skips_fencing && (decided > 0 || reported)) {
                     reported |= self.report_fences(faults);
@@ -349,8 +370,8 @@ impl<'a> Simulation<'a> {
         true
     }
 
-    /// Completes all pending tasks in the state, except fencing.
-    fn report(&mut self) -> bool {
+    /// Completes all pending tasks in the state, except fencing. `is_policy_idle`: the last plan has decided nothing.
+    fn report(&mut self, is_policy_idle: bool) -> bool {
         let at = self.now;
         // A copy stops with its dependency, however soon that runs again.
         let mut reported = self.report_copies();
@@ -378,10 +399,8 @@ impl<'a> Simulation<'a> {
         if self.stops_end_first && (reported || due.iter().any(is_stop)) {
             due.retain(is_stop);
         }
-        for (owner, report) in due {
-            self.change(|state, conf, folded| state.fold_report(conf, owner, &report, folded));
-            reported = true;
-        }
+        let (slow, quick) = due.into_iter().partition(|(_, report)| self.slow_work.contains(&AgentWork::of(report)));
+        reported |= self.finish_work(quick);
         reported |= self.report_addresses();
         reported |= self.report_replicas();
         reported |= self.report_databases();
@@ -390,7 +409,15 @@ impl<'a> Simulation<'a> {
         let stays = |record: &ServiceRecord| record.frozen || record.state != ServiceState::Started;
         leftovers.retain(|service, _| services.get(service).is_some_and(stays));
         reported |= leftovers.len() != known;
-        reported
+        reported || (is_policy_idle && self.finish_work(slow))
+    }
+
+    fn finish_work(&mut self, reports: Vec<(NodeId, Report)>) -> bool {
+        for (owner, report) in &reports {
+            self.change(|state, conf, folded| state.fold_report(conf, *owner, report, folded));
+            self.finished_work.insert(AgentWork::of(report));
+        }
+        !reports.is_empty()
     }
 
     /// Lets time pass until the node has been lost for this long.

@@ -18,13 +18,19 @@ use model::survival::{Fault, Survival, SurvivalQuery, WeakPoint, WeakPointCause}
 use crate::engine::Engine;
 use crate::policy::obstacles::{no_place, obstacle};
 use crate::report::fence_faults::{FenceFaults, FencingProgress};
-use crate::report::predict::Simulation;
+use crate::report::predict::{AgentWork, Simulation};
 use crate::report::split::{after_reunion, sides_merge};
 use crate::report::without_fencing::address_wait;
 use crate::state::replicated::node_name;
 
 /// Limit for the number of pairs multiplied by the number of services; it stands for a few seconds of work.
 const PAIRS_WORK_MAX: usize = 250_000;
+
+/// Limit for the number of services multiplied by the repetitions of one failure with slow agents.
+const SLOW_WORK_MAX: usize = 2_000;
+
+/// A failure is repeated at most this often with slow agents.
+const SLOW_GROUPS_MAX: usize = 16;
 
 /// Agents whose device does not supply the node's power: storage fencing, and the interfaces of clouds. Any other
 /// device can fail together with a node.
@@ -57,8 +63,8 @@ struct Aftermath<'a> {
     sides: Vec<Simulation<'a>>,
     /// After a split: the cluster when its sides have merged again.
     reunited: Option<Simulation<'a>>,
-    /// The same failure with other times of the agents. A service must survive both.
-    variant: Option<Box<Self>>,
+    /// The same failure with other times of the agents. A service must survive all of them.
+    variants: Vec<Self>,
 }
 
 impl<'a> Aftermath<'a> {
@@ -68,13 +74,13 @@ impl<'a> Aftermath<'a> {
         let survives_split = count > 0 && (count == self.sides.len() || sides_merge(&self.sides));
         survives_split
             && self.reunited.as_ref().is_none_or(|reunited| runs(reunited, name))
-            && self.variant.as_ref().is_none_or(|variant| variant.serves(name))
+            && self.variants.iter().all(|variant| variant.serves(name))
     }
 
     /// The side that explains why a service is down.
     fn side_without(&self, name: &ServiceName) -> Option<&Simulation<'a>> {
         let is_owner = |side: &&Simulation<'_>| runs(side, name);
-        if let Some(variant) = self.variant.as_ref().filter(|variant| !variant.serves(name)) {
+        if let Some(variant) = self.variants.iter().find(|variant| !variant.serves(name)) {
             return variant.side_without(name);
         }
         let reunited = self.reunited.as_ref().filter(|_| self.sides.iter().any(|side| serves(side, name)));
@@ -279,7 +285,12 @@ impl Engine {
         if has_dependents_without_fencing(&before.conf) || has_dependents_that_free_room(&before.conf) {
             let mut slow_starts = before.clone();
             slow_starts.stops_end_first = true;
-            after.variant = Some(Box::new(self.predict_trial(&slow_starts, trial, &faults)));
+            after.variants.push(self.predict_trial(&slow_starts, trial, &faults));
+        }
+        for slow_work in slow_groups(&before.conf, &after) {
+            let mut delayed = before.clone();
+            delayed.slow_work = slow_work;
+            after.variants.push(self.predict_trial(&delayed, trial, &faults));
         }
         after
     }
@@ -288,16 +299,16 @@ impl Engine {
         if matches!(trial.fault, Fault::Link { .. }) && !has_second_link(&before.conf) {
             let sides = self.sides_of_split(before, faults);
             let reunited = after_reunion(before, &sides);
-            return Aftermath { sides, reunited, variant: None };
+            return Aftermath { sides, reunited, variants: Vec::new() };
         }
         let mut after = before.clone();
         after.lose_all(&trial.lost);
         let has_witness = !matches!(trial.fault, Fault::Witness { .. });
         if after.state.members.is_empty() || !self.keeps_quorum(&after.conf, &after.ring, has_witness) {
-            return Aftermath { sides: Vec::new(), reunited: None, variant: None };
+            return Aftermath { sides: Vec::new(), reunited: None, variants: Vec::new() };
         }
         after.settle(faults);
-        Aftermath { sides: vec![after], reunited: None, variant: None }
+        Aftermath { sides: vec![after], reunited: None, variants: Vec::new() }
     }
 }
 
@@ -312,8 +323,32 @@ fn has_dependents_without_fencing(conf: &Conf) -> bool {
 
 /// While a dependent is stopped, another service can take its memory or its node.
 fn has_dependents_that_free_room(conf: &Conf) -> bool {
-    conf.services.iter().any(|service| !conf.dependents(&service.name).is_empty())
-        && conf.services.iter().any(|service| service.exclusive > 0 || conf.has_rules(&service.name))
+    conf.services.iter().any(|service| !conf.dependents(&service.name).is_empty()) && has_competing_services(conf)
+}
+
+fn has_competing_services(conf: &Conf) -> bool {
+    conf.services.iter().any(|service| service.exclusive > 0 || conf.has_rules(&service.name))
+}
+
+/// The work to delay in each repetition of a failure. The end of a stop frees a node, and the end of a start releases
+/// the services that wait for it, so their order decides which service gets a node. Each is delayed alone, as far as
+/// the limits allow.
+fn slow_groups(conf: &Conf, after: &Aftermath<'_>) -> Vec<BTreeSet<AgentWork>> {
+    if !has_competing_services(conf) {
+        return Vec::new();
+    }
+    let followed: BTreeSet<&ServiceName> = conf.services.iter().flat_map(|service| &service.rules.after).collect();
+    let is_awaited = |work: &&AgentWork| match work {
+        AgentWork::Start(name) => followed.contains(name) || !conf.dependents(name).is_empty(),
+        AgentWork::Stop(_) => true,
+    };
+    let finished = after.sides.iter().chain(&after.reunited).flat_map(|side| &side.finished_work);
+    let racing: BTreeSet<&AgentWork> = finished.filter(is_awaited).collect();
+    if racing.len() < 2 {
+        return Vec::new();
+    }
+    let count = (SLOW_WORK_MAX / conf.services.len().max(1)).clamp(2, SLOW_GROUPS_MAX).min(racing.len());
+    (0..count).map(|first| racing.iter().skip(first).step_by(count).map(|work| (*work).clone()).collect()).collect()
 }
 
 fn has_second_link(conf: &Conf) -> bool {

@@ -160,26 +160,24 @@ impl Sim {
         if world.violation.is_some() { Err(Box::new(world)) } else { Ok(()) }
     }
 
-    /// Whether the service really stays down after the failure if all starts are slow, or all stops, or the stop of one
-    /// service. No prediction knows the times of agents.
+    /// Whether the service really stays down after the failure if all starts are slow, or all stops, or the start or the
+    /// stop of one service. No prediction knows the times of agents.
     fn can_lose_race(&self, conf: &Conf, fault: &Fault, name: &ServiceName) -> bool {
         let all = conf.services.as_slice();
-        let single_stops = all.chunks(1).map(|one| (one, Operation::Stop));
+        let singles = all.chunks(1).flat_map(|one| [(one, Operation::Stop), (one, Operation::Start)]);
         let watched = BTreeSet::from([name.clone()]);
-        [(all, Operation::Start), (all, Operation::Stop)].into_iter().chain(single_stops).any(
-            |(services, operation)| {
-                let mut world = self.clone();
-                world.behaviours.clear();
-                for resource in services.iter().filter_map(|service| start_order(service).pop()) {
-                    world.behaviours.insert((None, resource.name.clone(), operation), Behaviour::Slow);
-                }
-                world.cause(conf, fault);
-                world.final_outcome(conf, &watched, &BTreeSet::new());
-                // A service that is only late has not lost.
-                world.behaviours.clear();
-                world.final_outcome(conf, &watched, &watched).is_empty() && world.violation.is_none()
-            },
-        )
+        [(all, Operation::Start), (all, Operation::Stop)].into_iter().chain(singles).any(|(services, operation)| {
+            let mut world = self.clone();
+            world.behaviours.clear();
+            for resource in services.iter().filter_map(|service| start_order(service).pop()) {
+                world.behaviours.insert((None, resource.name.clone(), operation), Behaviour::Slow);
+            }
+            world.cause(conf, fault);
+            world.final_outcome(conf, &watched, &BTreeSet::new());
+            // A service that is only late has not lost.
+            world.behaviours.clear();
+            world.final_outcome(conf, &watched, &watched).is_empty() && world.violation.is_none()
+        })
     }
 
     fn first_quorate(&self) -> Option<NodeId> {
