@@ -26,7 +26,12 @@ impl ServiceView<'_> {
     pub(super) fn pause_recovery(&self, next: NodeId) -> Option<(Decision, Reason)> {
         // Otherwise it moves for another reason, such as standby.
         let has_just_failed = self.record.last_owner.is_some_and(|node| self.has_failed_on(node));
-        if self.record.state != ServiceState::Recovering || !has_just_failed || !self.has_failed_on(next) {
+        // A recovery that finds no node at first, for example while the replicas restart, continues from `stopped`.
+        let is_recovery = match self.record.state {
+            ServiceState::Stopped => !self.record.is_crowded_out(),
+            state => state == ServiceState::Recovering,
+        };
+        if !is_recovery || !has_just_failed || !self.has_failed_on(next) {
             return None;
         }
         let tried = self.record.restarts.early.nodes.iter().map(|&id| node_name(self.conf, id)).collect();
