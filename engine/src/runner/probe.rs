@@ -136,7 +136,11 @@ impl ServiceProbe {
                 is_ready: false,
             });
         }
-        if let Some(ready) = ready.filter(|part| !replaced && self.is_whole(part)) {
+        if let Some(mut ready) = ready.filter(|part| !replaced && self.is_whole(part)) {
+            // The cluster.conf on this node's disk may not be the active one, and may lack a `needs`.
+            if let Some(started) = self.started.first() {
+                ready.needs.clone_from(&started.needs);
+            }
             let stopped_parts = BTreeSet::new();
             return Some(DiscoveredService {
                 tree: Arc::new(ready),
