@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 
-use engine::{Action, ConfText, Decision, Engine, Event, Message, Operation, Run};
+use engine::{Action, ConfText, Decision, Engine, Event, Message, Operation, Run, ServiceRecord};
 use model::conf::types::Conf;
 use model::ids::{NodeId, RequestId, ServiceName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
-use model::status::Reason;
+use model::status::{Command, Reason};
 
 use crate::checks::goal::keeps_ready;
 use crate::sim::{DisabledService, Disk, History, Sim};
@@ -268,11 +268,14 @@ impl Sim {
         for (instance, disabled) in &mut self.disabled {
             let service = conf.service_by_instance(instance).map_or(instance, |service| &service.name);
             let heir = |(node, from)| disabled.known.get(&from).is_some_and(|known| known.contains(&node));
+            // The service remains disabled while an accepted enable waits, for example for fencing.
+            let stays_disabled = |record: &ServiceRecord| {
+                record.state == ServiceState::Disabled
+                    && !record.order.as_ref().is_some_and(|it| matches!(it.request.command, Command::Enable { .. }))
+            };
             if founding && inherited.is_some_and(heir) {
                 disabled.known.entry(history).or_default().extend(&founders);
-            } else if disabled.known.contains_key(&history)
-                && state.services.get(service).is_some_and(|record| record.state == ServiceState::Disabled)
-            {
+            } else if disabled.known.contains_key(&history) && state.services.get(service).is_some_and(stays_disabled) {
                 disabled.known.entry(history).or_default().insert(id);
             } else if let Some(known) = disabled.known.get_mut(&history) {
                 // The node received the disable in a half that no longer exists
