@@ -363,6 +363,8 @@ impl Sim {
         let Some((on, status)) = self.database_status().filter(|_| may_ask && is_whole) else { return };
         let service = self.database_service();
         if status.can_accept_loss {
+            // The operator must also discard the doubtful copies afterwards, when every node has a roster again.
+            self.databases.is_damaged |= looks_damaged;
             self.request(on, Command::AcceptLoss { service: service.clone() });
         } else if matches!(status.protection, Protection::NoPrimary) {
             // A stray can be accepted only when every member has been upgraded.
