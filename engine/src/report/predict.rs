@@ -374,7 +374,7 @@ impl<'a> Simulation<'a> {
     fn report(&mut self, is_policy_idle: bool) -> bool {
         let at = self.now;
         // A copy stops with its dependency, however soon that runs again.
-        let mut reported = self.report_copies();
+        let mut reported = self.report_copies(false);
         let due: Vec<(NodeId, Report)> = self
             .state
             .services
@@ -409,7 +409,7 @@ impl<'a> Simulation<'a> {
         let stays = |record: &ServiceRecord| record.frozen || record.state != ServiceState::Started;
         leftovers.retain(|service, _| services.get(service).is_some_and(stays));
         reported |= leftovers.len() != known;
-        reported || (is_policy_idle && self.finish_work(slow))
+        reported || (is_policy_idle && (self.finish_work(slow) || self.report_copies(true)))
     }
 
     fn finish_work(&mut self, reports: Vec<(NodeId, Report)>) -> bool {
@@ -453,16 +453,23 @@ impl<'a> Simulation<'a> {
         reported
     }
 
-    /// Starts and stops the copies of services with `copies="all"`.
-    fn report_copies(&mut self) -> bool {
+    /// Starts and stops the copies of services with `copies="all"`. A slow start ends only with `ends_slow_work`.
+    fn report_copies(&mut self, ends_slow_work: bool) -> bool {
         let at = self.now;
         let conf = Arc::clone(&self.conf);
         let mut reported = false;
+        let mut started: BTreeSet<ServiceName> = BTreeSet::new();
         for name in conf.services_with_copies() {
+            let start = AgentWork::Start(name.clone());
+            // A copy that has waited for another one is not ready at the same moment.
+            let has_waited = started.iter().any(|other| conf.dependents(other).contains(name));
+            let can_start = !has_waited && (ends_slow_work || !self.slow_work.contains(&start));
             for node in self.state.members.keys().copied().collect::<Vec<_>>() {
                 let known = self.state.services.get(name).and_then(|record| record.copies.nodes.get(&node));
                 let copy = match (self.state.copy_task(&conf, name, node), known) {
-                    (Some(CopyTask::Start), None | Some(CopyState::Starting | CopyState::Stopping)) => {
+                    (Some(CopyTask::Start), None | Some(CopyState::Starting | CopyState::Stopping)) if can_start => {
+                        self.finished_work.insert(start.clone());
+                        started.insert(name.clone());
                         CopyState::Running
                     }
                     (None, Some(_)) => CopyState::Stopped,
