@@ -49,3 +49,18 @@ fn settings_pass_the_audits_of_edits_a_late_retry_and_a_power_cut() -> Result<()
         repair",
     )
 }
+
+#[test]
+fn cluster_without_fencing_passes_the_audits_of_a_split_a_rebuild_and_a_power_cut() -> Result<()> {
+    holds(
+        "cluster template without-fencing rebuild
+        create-web web owner 1
+        sync-files web owner 1
+        edit-settings web owner 2
+        isolate web owner 1
+        repair
+        rebuild-cluster web owner 1 INT=1500
+        power-off web owner 1
+        repair",
+    )
+}

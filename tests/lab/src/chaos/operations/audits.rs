@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::clients::{Client, Service};
 use super::play::{Attempt, Run};
-use super::servers::ServerWatch;
+use super::script::Part;
 use super::site::{ResolvedOperation, items};
 use super::step::{ClientImpact, Effect, StepAction};
 use crate::{Endpoint, host_name, wait_for};
@@ -26,7 +26,8 @@ const OF_AN_OUTAGE: [&str; 8] =
 /// A promise of the product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Audit {
-    /// No two hosts have the address, the server or the mount of a service.
+    /// No two hosts have the address, the server or the mount of a service. Without fencing, that holds only while the
+    /// hosts can reach each other.
     OneOwner,
     /// Every acknowledged write is there, and a restore gives exactly the rows of its time.
     Data,
@@ -224,20 +225,23 @@ impl Run<'_> {
     }
 
     pub(super) fn audit_owners(&mut self) {
-        for overlap in Vec::from_iter(self.servers.iter().filter_map(ServerWatch::take_overlap)) {
-            self.report(Audit::OneOwner, overlap);
+        let is_separated = self.damage.iter().any(|placed| placed.operation.step.separates);
+        let excused = (is_separated && self.site.has(Part::WithoutFencing)).then_some(Service::Web);
+        let servers = self.servers.iter().filter_map(|watch| Some((watch.service, watch.take_overlap()?)));
+        let mut overlaps = Vec::from_iter(servers);
+        let watch = |service: Service| (service, self.site.lab.watch_address(service.address()));
+        let fresh = self.services().into_iter().map(watch).collect();
+        for (service, watch) in std::mem::replace(&mut self.watches, fresh) {
+            overlaps.extend(watch.finish().err().map(|error| (service, error.to_string())));
         }
-        let fresh = self.clients.iter().map(|client| self.site.lab.watch_address(client.service.address())).collect();
-        for watch in std::mem::replace(&mut self.watches, fresh) {
-            if let Err(error) = watch.finish() {
-                self.report(Audit::OneOwner, error.to_string());
-            }
+        for (_, overlap) in overlaps.into_iter().filter(|(service, _)| Some(*service) != excused) {
+            self.report(Audit::OneOwner, overlap);
         }
         // A watch cannot see into an emulated host. The second look rules out a move between the queries.
         if self.site.lab.has_kernels && (0..2).all(|_| self.site.holders(Service::Files).len() > 1) {
             self.report(Audit::OneOwner, "two hosts have the address of files".to_owned());
         }
-        for service in Vec::from_iter(self.clients.iter().map(|client| client.service)) {
+        for service in self.services().into_iter().filter(|service| Some(*service) != excused) {
             let Some(line) = service.presence() else { continue };
             let has = |host: &usize| self.site.lab.sh_ok(Endpoint::Host(*host), line).is_ok();
             let hosts = Vec::from_iter(self.site.running().into_iter().filter(has));

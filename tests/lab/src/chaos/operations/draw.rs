@@ -1,8 +1,9 @@
 //! Turns a seed into a script.
 
+use super::clients::Service;
 use super::script::{Operation, Part, SIGNALS, Script};
 use super::step::{ClientImpact, Role, Step, StepAction};
-use super::steps::STEPS;
+use super::steps::{REBUILD, STEPS};
 use crate::chaos::SeededRng;
 
 /// Without creations and repairs.
@@ -15,7 +16,7 @@ pub fn draw(seed: u64, wanted: &[Part]) -> Script {
     let mut chance = SeededRng { seed, drawn: 0 };
     let mut script = Script { parts: draw_parts(&mut chance, wanted), lines: Vec::new() };
     let allowed = Vec::from_iter(STEPS.iter().filter(|step| script.allows(step)));
-    for step in allowed.iter().filter(|step| step.weight == 0 && step.needs.is_some()) {
+    for step in allowed.iter().filter(|step| step.is_creation()) {
         script.lines.push(vec![operation(&mut chance, &script, step)]);
     }
     // Each seed leaves out half of the general steps, so that the others meet more often.
@@ -23,7 +24,15 @@ pub fn draw(seed: u64, wanted: &[Part]) -> Script {
     let share = |step: &Step| if step.needs.is_some_and(|part| wanted.contains(&part)) { 3 } else { 1 };
     let urn = Vec::from_iter(kept.flat_map(|step| std::iter::repeat_n(*step, step.weight * share(step))));
     let (mut harm, mut previous) = (ClientImpact::Nothing, None);
-    for _ in 0..if script.has(Part::Folder) { LENGTH_ON_KERNELS } else { LENGTH } {
+    let length = if script.has(Part::Folder) { LENGTH_ON_KERNELS } else { LENGTH };
+    let rebuild_at = script.has(Part::Rebuild).then(|| chance.below(length));
+    for index in 0..length {
+        if rebuild_at == Some(index) {
+            let interruption = (chance.below(2) == 0).then(|| (chance.pick(&SIGNALS), moment_ms(&mut chance)));
+            let rebuild = Operation { interruption, ..operation(&mut chance, &script, &REBUILD) };
+            script.lines.extend([vec![Operation::REPAIR], vec![rebuild]]);
+            (harm, previous) = (ClientImpact::Nothing, None);
+        }
         let line = draw_line(&mut chance, &script, &urn, previous);
         let is_disturbed = line.len() > 1 || line[0].interruption.is_some();
         harm = harm.max(if is_disturbed { ClientImpact::Outage } else { line[0].step.harm });
@@ -50,17 +59,32 @@ pub fn draw(seed: u64, wanted: &[Part]) -> Script {
 }
 
 fn draw_parts(chance: &mut SeededRng, wanted: &[Part]) -> Vec<Part> {
-    use Part::{Application, Backups, Console, Database, Devices, Folder, Template, ThirdNode, Watchdogs};
-    let fencing: [&[Part]; 4] = [&[Devices], &[Devices], &[Watchdogs], &[Devices, Watchdogs]];
-    let mut parts = [wanted, chance.pick(&fencing)].concat();
+    use Part::{
+        Application, Backups, Console, Database, Devices, Folder, Mariadb, Rebuild, Redis, Template, ThirdNode,
+        Watchdogs, WithoutFencing,
+    };
+    let mut parts = wanted.to_vec();
+    if wanted.is_empty() && chance.below(3) == 0 {
+        parts.push(chance.pick(&[WithoutFencing, Rebuild]));
+    }
     if !wanted.contains(&Folder) {
         parts.extend([ThirdNode, Console].into_iter().filter(|_| chance.below(3) == 0));
     }
     while parts.iter().all(|part| part.service().is_none()) {
-        parts.extend([Template, Database, Backups, Application].into_iter().filter(|_| chance.below(3) == 0));
-        parts.extend([Part::Mariadb, Part::Redis].into_iter().filter(|_| chance.below(6) == 0));
+        parts.extend([Template, Backups].into_iter().filter(|_| chance.below(3) == 0));
+        parts.extend((chance.below(6) == 0).then_some(WithoutFencing));
+        if !parts.contains(&Rebuild) {
+            parts.extend([Database, Application].into_iter().filter(|_| chance.below(3) == 0));
+            parts.extend([Mariadb, Redis].into_iter().filter(|_| chance.below(6) == 0));
+        }
     }
     parts.extend(parts.contains(&Backups).then_some(Database));
+    parts.extend(parts.contains(&WithoutFencing).then_some(Template));
+    let has_only_web = parts.iter().filter_map(|part| part.service()).all(|service| service == Service::Web);
+    if !(has_only_web && parts.contains(&WithoutFencing)) || chance.below(4) == 0 {
+        let fencing: [&[Part]; 4] = [&[Devices], &[Devices], &[Watchdogs], &[Devices, Watchdogs]];
+        parts.extend(chance.pick(&fencing));
+    }
     parts.sort_by_key(|part| *part as u8);
     parts.dedup();
     parts
@@ -78,14 +102,18 @@ fn draw_line(
         return vec![Operation { service: last.service, role: Role::Owner, ..operation(chance, script, step) }];
     }
     let [first, second] = [chance.pick(urn), chance.pick(urn)].map(|step| operation(chance, script, step));
-    // From 0.1 to 13 s, most of them early.
-    let moment_ms = ((100 + chance.below(100)) << chance.below(7)) as u64;
+    let moment_ms = moment_ms(chance);
     let is_ccs = matches!(first.step.act, StepAction::Command(line) if line.contains("ccs "));
     match chance.below(8) {
         0 | 1 if is_ccs => vec![Operation { interruption: Some((chance.pick(&SIGNALS), moment_ms)), ..first }],
         2 => vec![first, Operation { after_ms: moment_ms / 2, ..second }],
         _ => vec![first],
     }
+}
+
+/// From 0.1 to 13 s, most of them early.
+fn moment_ms(chance: &mut SeededRng) -> u64 {
+    ((100 + chance.below(100)) << chance.below(7)) as u64
 }
 
 fn operation(chance: &mut SeededRng, script: &Script, step: &'static Step) -> Operation {
@@ -112,6 +140,9 @@ mod tests {
         }
         assert!(operations().any(|operation| operation.interruption.is_some()));
         assert!(operations().any(|operation| operation.after_ms > 0));
+        let has_fencing = |script: &Script| script.has(Part::Devices) || script.has(Part::Watchdogs);
+        assert!(scripts.iter().any(|script| !has_fencing(script)));
+        assert!(scripts.iter().all(|script| has_fencing(script) || script.services() == [Service::Web]));
         assert!(scripts.iter().all(|script| script.lines.last().unwrap()[0].is_repair()));
     }
 }

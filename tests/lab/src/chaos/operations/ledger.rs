@@ -32,6 +32,11 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
+    /// All nodes are lost. Of the writes so far, only those in the snapshot must come back.
+    pub(super) fn excuse_writes_after(&mut self, archived: &Snapshot) {
+        self.acknowledged.retain(|row| archived.rows.contains(row));
+    }
+
     /// Compares what a client has read. That is the expected data from then on, so a loss is reported once.
     pub(super) fn compare(&mut self, read: Snapshot) -> Result<(), String> {
         let rows = &read.rows;

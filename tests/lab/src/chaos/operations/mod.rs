@@ -9,6 +9,7 @@ mod clients;
 mod draw;
 mod ledger;
 mod play;
+mod rebuild;
 mod repair;
 mod script;
 mod servers;

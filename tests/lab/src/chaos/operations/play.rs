@@ -1,6 +1,7 @@
 //! Runs the lines of a script, and remembers what they have left to repair and to retry.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::thread::Scope;
 use std::time::{Duration, Instant};
 
@@ -80,7 +81,7 @@ pub(super) struct Run<'a> {
     pub site: &'a Site,
     pub say: &'a dyn Fn(&str),
     pub clients: Vec<Client<'a>>,
-    pub watches: Vec<HolderWatch>,
+    pub watches: Vec<(Service, HolderWatch)>,
     pub servers: Vec<ServerWatch>,
     /// At the last audit.
     pub served: Vec<Service>,
@@ -108,6 +109,7 @@ pub fn play(script: &Script, token_ms: Option<u64>, say: &dyn Fn(&str)) -> Resul
             say(&text_of(line));
             match line[..] {
                 [only] if only.is_repair() => run.repair()?,
+                [only] if only.is_rebuild() => run.rebuild(only)?,
                 [only] if only.is_creation() => run.create(scope, only)?,
                 _ => run.operate(line)?,
             }
@@ -167,7 +169,7 @@ impl<'a> Run<'a> {
         self.clients.iter().map(|client| client.service).collect()
     }
 
-    fn database(&self) -> Option<&Client<'a>> {
+    pub(super) fn database(&self) -> Option<&Client<'a>> {
         self.clients.iter().find(|client| client.service == Service::Db)
     }
 
@@ -277,7 +279,7 @@ impl<'a> Run<'a> {
             StepAction::OnNode(_) if !self.site.running().contains(&placed.node) => empty,
             StepAction::Command(line) | StepAction::OnNode(line) => Attempt { line: Some(line.to_owned()), ..empty },
             StepAction::Retry => self.next_retry().unwrap_or(empty),
-            StepAction::Fault(_) | StepAction::Repair => empty,
+            StepAction::Fault(_) | StepAction::Repair | StepAction::Rebuild => empty,
         }
     }
 
@@ -286,16 +288,21 @@ impl<'a> Run<'a> {
         Some(Attempt { line: Some(format!("ccs --retry {id}")), target, is_retry: true, ..Attempt::new(placed) })
     }
 
+    /// The times in milliseconds that the cluster shows as restorable.
+    pub(super) fn restorable_periods(&self) -> Option<Vec<RangeInclusive<u64>>> {
+        let status: model::status::ClusterStatus = serde_json::from_value(self.site.any_clustat(&[])?).ok()?;
+        let database = status.services.iter().find_map(|service| service.database.as_ref())?;
+        Some(database.backup()?.periods.iter().map(|period| period.from.0..=period.until.0).collect())
+    }
+
     /// A snapshot within the periods that the cluster shows as restorable.
     fn restorable(&self, number: usize) -> Option<Snapshot> {
         let look = || {
-            let status: model::status::ClusterStatus = serde_json::from_value(self.site.any_clustat(&[])?).ok()?;
-            let database = status.services.iter().find_map(|service| service.database.as_ref())?;
-            let periods = &database.backup()?.periods;
+            let periods = self.restorable_periods()?;
             if periods.is_empty() && !self.damage.is_empty() {
                 return Some(None);
             }
-            let is_shown = |at_ms| periods.iter().any(|period| (period.from.0..=period.until.0).contains(&at_ms));
+            let is_shown = |at_ms| periods.iter().any(|period| period.contains(&at_ms));
             let ledger = self.database()?.ledger();
             let shown = Vec::from_iter(ledger.snapshots.iter().filter(|snapshot| is_shown(snapshot.at_ms)));
             Some(Some(shown[number.checked_rem(shown.len())?].clone()))

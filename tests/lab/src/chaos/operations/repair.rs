@@ -40,6 +40,8 @@ impl Run<'_> {
                 remains = self.remains(site.patience / 2);
             }
         }
+        // From here on, a service without fencing is no longer excused.
+        self.audit_owners();
         self.damage.clear();
         self.is_disturbed = false;
         if site.conf() != conf {

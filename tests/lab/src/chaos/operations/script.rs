@@ -36,6 +36,10 @@ pub enum Part {
     Mariadb,
     Redis,
     Application,
+    /// The web server has `require_fencing="0"`. Without devices and watchdogs, the cluster has no fencing.
+    WithoutFencing,
+    /// The cluster is lost and rebuilt. It has only services whose data a rebuild brings back.
+    Rebuild,
     /// Needs virtual machines.
     Folder,
 }
@@ -43,13 +47,13 @@ pub enum Part {
 impl Part {
     pub(super) const fn service(self) -> Option<Service> {
         match self {
-            Self::Template => Some(Service::Web),
+            Self::Template | Self::WithoutFencing => Some(Service::Web),
             Self::Database | Self::Backups => Some(Service::Db),
             Self::Mariadb => Some(Service::Maria),
             Self::Redis => Some(Service::Cache),
             Self::Application => Some(Service::Shop),
             Self::Folder => Some(Service::Files),
-            Self::ThirdNode | Self::Devices | Self::Watchdogs | Self::Console => None,
+            Self::ThirdNode | Self::Devices | Self::Watchdogs | Self::Console | Self::Rebuild => None,
         }
     }
 }
@@ -74,8 +78,12 @@ impl Operation {
         matches!(self.step.act, StepAction::Repair)
     }
 
+    pub(super) fn is_rebuild(&self) -> bool {
+        matches!(self.step.act, StepAction::Rebuild)
+    }
+
     pub(super) fn is_creation(&self) -> bool {
-        self.step.weight == 0 && !self.is_repair()
+        self.step.is_creation()
     }
 }
 
@@ -162,7 +170,7 @@ fn parse_operation(text: &str, script: &Script) -> Result<Operation> {
             None => operation.after_ms = (key == "after").then_some(ms).with_context(invalid)?,
         }
     }
-    let can_interrupt = matches!(step.act, StepAction::Command(_));
+    let can_interrupt = matches!(step.act, StepAction::Command(_) | StepAction::Rebuild);
     ensure!(can_interrupt || operation.interruption.is_none(), "this step cannot be interrupted");
     Ok(operation)
 }
@@ -180,7 +188,7 @@ impl FromStr for Script {
             let operations: Result<Vec<_>> = line.split('&').map(|text| parse_operation(text, &script)).collect();
             let operations = operations.with_context(|| line.to_owned())?;
             let is_alone = operations.len() == 1 || operations.iter().all(|operation| operation.step.weight > 0);
-            ensure!(is_alone, "{line}: a repair or a creation needs a line of its own");
+            ensure!(is_alone, "{line}: a repair, a rebuild or a creation needs a line of its own");
             // A service gets its client at its creation. Without a client, no audit could fail.
             let has_clients = operations.iter().all(|one| one.step.weight == 0 || script.creates(one.service));
             ensure!(has_clients, "{line}: no earlier line creates the service");
@@ -213,7 +221,7 @@ mod tests {
             ("rehearse web owner 1 STOP=5", "STOP=5 is not after=MILLISECONDS or SIGNAL=MILLISECONDS"),
             ("relocate web standby 1 INT=5", "this step cannot be interrupted"),
             ("power-off web owner 1", "no earlier line creates the service"),
-            ("repair & hang web owner 1", "a repair or a creation needs a line of its own"),
+            ("repair & hang web owner 1", "a repair, a rebuild or a creation needs a line of its own"),
         ] {
             let error = format!("cluster template\n{line}").parse::<Script>().unwrap_err();
             assert_eq!(format!("{error:#}"), format!("{line}: {cause}"));

@@ -12,6 +12,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// Watches until it is dropped.
 pub(super) struct ServerWatch {
+    pub service: Service,
     overlaps: Receiver<String>,
     _stop: Sender<()>,
 }
@@ -31,7 +32,7 @@ impl ServerWatch {
                 }
             }
         });
-        Some(Self { overlaps, _stop })
+        Some(Self { service, overlaps, _stop })
     }
 
     /// The last overlap since the previous call.

@@ -43,6 +43,7 @@ wsgiref.simple_server.make_server("", 8080, answer).serve_forever()
 pub(super) struct Site {
     pub lab: Lab,
     pub patience: Duration,
+    parts: Vec<Part>,
     /// The repository, the application's directory and its store. They outlive the lab.
     shares: [TempDir; 3],
 }
@@ -89,7 +90,7 @@ impl Site {
         let lab = Lab::create(options)?;
         let wait = Duration::from_millis(token_ms.filter(|_| script.has(Part::Watchdogs)).unwrap_or(0));
         let patience = PATIENCE * if lab.has_kernels { 3 } else { 1 } + wait * TOKENS_IN_A_WATCHDOG_WAIT;
-        let site = Self { patience, lab, shares };
+        let site = Self { patience, lab, parts: script.parts.clone(), shares };
         for host in site.hosts() {
             before_the_test(site.lab.sh_ok(Endpoint::Host(host), "echo ricci:westos | chpasswd"))?;
         }
@@ -109,6 +110,9 @@ impl Site {
         }
         if script.has(Part::Watchdogs) {
             line += if script.has(Part::ThirdNode) { " watchdog=1" } else { " watchdog=1 witness=luci" };
+        }
+        if script.has(Part::WithoutFencing) && !script.has(Part::Devices) && !script.has(Part::Watchdogs) {
+            line += " fencing=none";
         }
         let done = self.administer(Endpoint::Luci, &line)?;
         ensure!(done.ok(), "cannot set up the cluster: {}", done.stdout);
@@ -140,6 +144,10 @@ impl Site {
         let done = self.administer(Endpoint::Host(self.owner(service)), &line)?;
         ensure!(done.ok(), "cannot create the table: {}", done.stdout);
         Ok(())
+    }
+
+    pub(super) fn has(&self, part: Part) -> bool {
+        self.parts.contains(&part)
     }
 
     pub(super) fn hosts(&self) -> impl Iterator<Item = usize> + use<> {
@@ -177,7 +185,9 @@ impl Site {
     pub(super) fn administer(&self, place: Endpoint, line: &str) -> Result<CommandOutput> {
         let via = host_name(self.running().first().copied().unwrap_or(1));
         let nodes = self.hosts().map(host_name).collect::<Vec<_>>().join(",");
-        let script = format!("via={via} nodes={nodes}\n{}\n{line}", include_str!("prelude.sh"));
+        let web_options = if self.has(Part::WithoutFencing) { "require_fencing=0" } else { "" };
+        let values = format!("via={via} nodes={nodes} web_options={web_options}");
+        let script = format!("{values}\n{}\n{line}", include_str!("prelude.sh"));
         // The longest command reboots every node.
         self.lab.exec_within(self.patience * 5, place, &["bash", "-c", &script])
     }

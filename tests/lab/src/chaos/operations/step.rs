@@ -21,6 +21,8 @@ pub(super) enum StepAction {
     Retry,
     /// Repairs what all earlier steps have left.
     Repair,
+    /// Replaces all hosts of a repaired cluster, and rebuilds it from an archive.
+    Rebuild,
 }
 
 /// How to see that a step has done what it is for.
@@ -80,7 +82,9 @@ pub(super) struct Step {
     pub restores: bool,
     /// The name of the step that always follows, because it tests what this one has claimed.
     pub sequel: Option<&'static str>,
-    /// How often it is drawn. 0: it creates the part that it needs, once, at the beginning.
+    /// The node may go on serving while the others cannot reach it.
+    pub separates: bool,
+    /// How often it is drawn. 0: it has a fixed place in a script, like the creation of a part.
     pub weight: usize,
 }
 
@@ -97,6 +101,7 @@ pub(super) const fn step(name: &'static str, act: StepAction) -> Step {
         failure: None,
         restores: false,
         sequel: None,
+        separates: false,
         weight: 1,
     }
 }
@@ -118,6 +123,10 @@ pub(super) const fn fault(name: &'static str, strike: Fault, has_struck: fn(&Lab
 }
 
 impl Step {
+    pub(super) fn is_creation(&self) -> bool {
+        self.weight == 0 && matches!(self.act, StepAction::Command(_))
+    }
+
     pub(super) const fn needs(self, part: Part) -> Self {
         Self { needs: Some(part), service: part.service(), ..self }
     }
@@ -160,6 +169,10 @@ impl Step {
 
     pub(super) const fn followed_by(self, step: &'static str) -> Self {
         Self { sequel: Some(step), ..self }
+    }
+
+    pub(super) const fn separates(self) -> Self {
+        Self { separates: true, ..self }
     }
 
     pub(super) const fn weight(self, weight: usize) -> Self {

@@ -1,10 +1,10 @@
 //! All steps of the generated operations. To add a situation, add an entry.
 //!
 //! Shell lines have the functions of `prelude.sh`, and these variables: `$service` with its `$address` and `$owner`,
-//! the `$node` of the step, all `$nodes`, and a drawn `$number` below 1000.
+//! the `$node` of the step, all `$nodes`, a drawn `$number` below 1000, and the `$web_options` of the cluster.
 
 use super::script::Part::{
-    Application, Backups, Console, Database, Devices, Folder, Mariadb, Redis, Template, ThirdNode, Watchdogs,
+    Application, Backups, Console, Database, Devices, Folder, Mariadb, Rebuild, Redis, Template, ThirdNode, Watchdogs,
 };
 use super::step::ClientImpact::{Intended, Latent, Nothing, Outage};
 use super::step::Effect::{Agrees, Audited, ChangesAtConsole};
@@ -15,7 +15,7 @@ use crate::{BmcMode, Endpoint, HostState, Lab, Nic, host_name};
 const HAS_ADDRESS: &str = "has_address";
 const ADD_CLUSTER: &str = r#"log_in; api POST import-cluster "$(login_of node1)"
     for it in ${nodes//,/ }; do test $it = node1 || api POST clusters/lab/nodes/$it/pair "$(login_of $it)"; done"#;
-const ADD_WEB: &str = "ccs --addfromtemplate web template=nginx address=$address/24";
+const ADD_WEB: &str = "ccs --addfromtemplate web template=nginx address=$address/24 $web_options";
 /// The typo of `mistype-nginx` must stay on its node.
 const SYNC_FILES: &str = "ccs --syncfiles web paths=proposed except=new.conf from=$node";
 const EDIT_NGINX: &str = "echo \"add_header X-Edit $number;\" >/etc/nginx/conf.d/edit.conf";
@@ -53,8 +53,11 @@ fn is_isolated(lab: &Lab, host: usize) -> bool {
 
 pub(super) const REPAIR: Step = step("repair", StepAction::Repair).weight(0).shows(Audited);
 
+pub(super) const REBUILD: Step = step("rebuild-cluster", StepAction::Rebuild).needs(Rebuild).weight(0).shows(Audited);
+
 pub(super) const STEPS: &[Step] = &[
     REPAIR,
+    REBUILD,
     command("create-console", ADD_CLUSTER).creates(Console),
     command("create-web", ADD_WEB).creates(Template),
     command("create-database", "ccs --adddatabase db type=postgresql address=$address/24").creates(Database),
@@ -120,7 +123,7 @@ pub(super) const STEPS: &[Step] = &[
     // Faults
     fault("power-off", Lab::power_off, is_off).predicted_as("node").weight(6),
     fault("pull-plug", Lab::pull_plug, is_off).needs(Watchdogs).predicted_as("plug-pulled").weight(2),
-    fault("hang", Lab::hang, |lab, host| state_is(lab, host, |it| it.frozen)).predicted_as("node"),
+    fault("hang", Lab::hang, |lab, host| state_is(lab, host, |it| it.frozen)).predicted_as("node").separates(),
     fault(
         "power-off-all",
         |lab, _| (2..=lab.hosts()).try_fold(lab.power_off(1)?, |_, host| lab.power_off(host)),
@@ -133,14 +136,15 @@ pub(super) const STEPS: &[Step] = &[
             lab.partition(&[&[host], &others], &[Nic::Ring0, Nic::Ring1])
         },
         is_isolated,
-    ),
+    )
+    .separates(),
     fault(
         "silence-board",
         |lab, host| lab.set_bmc(host, BmcMode::Silent),
         |lab, host| state_is(lab, host, |it| it.bmc == BmcMode::Silent),
     )
     .needs(Devices),
-    on_node("kill-daemon", KILL_DAEMON).harms(Outage).changes(DAEMON),
+    on_node("kill-daemon", KILL_DAEMON).harms(Outage).changes(DAEMON).separates(),
     // Habits on any node
     on_node("restart-daemon", "systemctl restart $(one_of rgmanager corosync ricci)").harms(Outage).changes(DAEMON),
     on_node("reload-rgmanager", "systemctl daemon-reload; systemctl reload rgmanager").changes("invocation rgmanager"),
