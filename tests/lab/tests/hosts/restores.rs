@@ -228,10 +228,10 @@ fn damaged_backup_and_missing_wal_fail_the_test_but_not_the_restore() -> Result<
     client(&db, "select pg_sleep(1);")?;
     let files = (3..=6).map(|number| insert(&db, number).and_then(|_| archive(&db, 1))).collect::<Result<Vec<_>>>()?;
     db.sh(1, &format!("rm {FOLDER}/archive/db/*/*/{0}-* {DATA}/pg_wal/{0}", files[2]))?;
-    refused(&db, 1, "--testrestore db", &format!("hole: {}", files[2]))?;
+    refused(&db, 1, "--testrestore db", &format!("gap: {}", files[2]))?;
     ensure!(ccs(&db, 1, "--lsbackups db")?.matches("damaged").count() == 1);
     damage(&format!("archive/db/*/*/{}-*", files[1]))?;
-    refused(&db, 1, "--testrestore db", &format!("hole: {}", files[1]))?;
+    refused(&db, 1, "--testrestore db", &format!("gap: {}", files[1]))?;
     wait_problem(&db, 1, "The WAL archive of db has a gap", true)?;
     let end = db.wait(1, "the end of the period", |it| Some(it.backup()?.periods.last()?.until))?;
     let review = ccs(&db, 1, &format!("--restoredatabase db time={}000 --dry-run", end.0 / 1000))?;
