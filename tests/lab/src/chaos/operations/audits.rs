@@ -188,6 +188,10 @@ impl Run<'_> {
 
     /// After a creation. The first checks of a service take a moment.
     pub(super) fn audit_new_cluster(&mut self) {
+        // Until a service exists, a cluster without fencing truly warns that services would stay down.
+        if self.clients.is_empty() && !self.site.has_fencing() {
+            return;
+        }
         let is_true =
             |key: &Value| TRUE_WARNINGS.iter().any(|known| key.as_str().is_some_and(|it| it.starts_with(known)));
         let mut keys = Vec::new();

@@ -111,7 +111,7 @@ impl Site {
         if script.has(Part::Watchdogs) {
             line += if script.has(Part::ThirdNode) { " watchdog=1" } else { " watchdog=1 witness=luci" };
         }
-        if script.has(Part::WithoutFencing) && !script.has(Part::Devices) && !script.has(Part::Watchdogs) {
+        if self.has(Part::WithoutFencing) && !self.has_fencing() {
             line += " fencing=none";
         }
         let done = self.administer(Endpoint::Luci, &line)?;
@@ -148,6 +148,10 @@ impl Site {
 
     pub(super) fn has(&self, part: Part) -> bool {
         self.parts.contains(&part)
+    }
+
+    pub(super) fn has_fencing(&self) -> bool {
+        self.has(Part::Devices) || self.has(Part::Watchdogs)
     }
 
     pub(super) fn hosts(&self) -> impl Iterator<Item = usize> + use<> {
