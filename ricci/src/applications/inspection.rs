@@ -280,7 +280,10 @@ async fn ask_web(address: IpAddr, port: u16) -> Option<u16> {
 pub(super) async fn host(needs: &HostNeeds) -> Result<HostFacts, ApiError> {
     let application = super::checked(&needs.application)?;
     let all = docker::containers().await.map_err(refused)?;
-    let (containers, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| compose::belongs_to(it, &application));
+    let (mut containers, others): (Vec<_>, Vec<_>) =
+        all.into_iter().partition(|it| compose::belongs_to(it, &application));
+    // A power cut leaves the cluster's own containers behind. They are stopped, and the next start removes them.
+    containers.retain(|it| it.runs() || compose::is_by_hand(it));
     let mut facts = HostFacts {
         containers: containers.iter().map(|container| container.name().to_owned()).collect(),
         other_containers: others.iter().map(|container| container.name().to_owned()).collect(),

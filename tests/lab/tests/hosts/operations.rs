@@ -64,3 +64,15 @@ fn cluster_without_fencing_passes_the_audits_of_a_split_a_rebuild_and_a_power_cu
         repair",
     )
 }
+
+#[test]
+fn application_is_handed_back_and_added_again_after_a_power_cut() -> Result<()> {
+    holds(
+        "cluster devices application
+        create-application shop owner 637
+        power-off shop owner 1
+        repair
+        remove-application shop owner 1
+        repair",
+    )
+}

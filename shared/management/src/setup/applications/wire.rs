@@ -106,7 +106,7 @@ pub struct HostFacts {
     pub portable_networks: Option<Vec<String>>,
     /// The volumes that exist already, with data of this node.
     pub own_volumes: Vec<String>,
-    /// The containers of a project with the same name or directory.
+    /// The containers of a project with the same name or directory, except stopped ones of the cluster itself.
     pub containers: Vec<String>,
     /// The names of all other containers.
     pub other_containers: Vec<String>,
