@@ -21,7 +21,6 @@ pub(crate) fn start(debian: Suite, debug: bool, what: &str, arguments: &[String]
 fn on_hosts(debian: Suite, profile: Profile, what: &str, arguments: &[String]) -> Result<()> {
     packages::need_root("the hosts' system is installed in a folder")?;
     packages::install(packages::LAB)?;
-    // No benchmark on hosts uses luci, which takes the longest to compile.
     let archives = [packaging::deb::build_for_nodes(profile)?];
     let image = hosts::image::install_with_rivals(debian, &archives)?;
     for commit in releases(arguments) {

@@ -91,18 +91,13 @@ impl Build {
 
     /// Builds the programs of all packages. `architecture`: that of this machine by default.
     pub(crate) fn compile(profile: Profile, architecture: Option<&str>) -> Result<Self> {
-        Self::compile_packages(&["ricci", "luci"], profile, architecture)
-    }
-
-    /// Like `compile`, but an optimised build has only the programs of these crates.
-    pub(crate) fn compile_packages(crates: &[&str], profile: Profile, architecture: Option<&str>) -> Result<Self> {
         packages::install(packages::BUILD)?;
         let native = Self::debug()?;
         if profile == Profile::Dev {
             return run::cargo(&["build", "--workspace", "--bins"]).map(|()| native);
         }
         let mut cargo = dist()?;
-        cargo.args(crates.iter().flat_map(|name| ["--package", name])).arg("--bins");
+        cargo.args(["--package", "ricci", "--package", "luci", "--bins"]);
         if profile == Profile::Optimised {
             cargo.env("OMIT_COMMIT", "1");
         }

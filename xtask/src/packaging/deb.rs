@@ -183,9 +183,11 @@ pub(crate) fn build(profile: Profile) -> Result<Vec<PathBuf>> {
     pack_built(&Build::compile(profile, None)?)
 }
 
-/// Builds only the package `ricci`, for the hosts of benchmarks. Returns the path of the archive.
+/// Packs only the package `ricci`, for the hosts of benchmarks. Returns the path of the archive.
+///
+/// luci is compiled too. Without it, cargo would select other features of shared crates than for a release.
 pub(crate) fn build_for_nodes(profile: Profile) -> Result<PathBuf> {
-    let build = Build { compression: Compression::None, ..Build::compile_packages(&["ricci"], profile, None)? };
+    let build = Build { compression: Compression::None, ..Build::compile(profile, None)? };
     pack(&PACKAGES[0], &build, &build.programs.join("debian-for-nodes"))
 }
 
