@@ -102,7 +102,7 @@ impl Engine {
             let refusals = [
                 ("release-too-old", joined.state.too_old_member(next)),
                 ("fencing-pending", self.outlasts_wait(next).or_else(|| self.shortens_wait(next))),
-                ("fencing-pending", joined.state.changes_unfenced_service(&joined.conf, next)),
+                ("fencing-pending", joined.state.refuse_change_without_fencing(&joined.conf, next)),
                 ("quorum-lost", self.costs_quorum(next)),
                 ("name-in-use", joined.state.blocked_rename(next, &joined.conf)),
             ];

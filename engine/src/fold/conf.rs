@@ -64,15 +64,19 @@ impl ReplicatedState {
         }
     }
 
-    /// A node may have been lost since the offer was accepted. If it has not saved the new version, it continues to
-    /// take over services without fencing by the present one, so these must not change.
+    /// A node may have left or been lost since the offer was accepted. If it has not saved the new version, it
+    /// continues to take over services without fencing by the present one, so these must not change.
     pub(crate) fn drop_offer_beside_unfenced_node(&mut self, conf: &Conf, folded: &mut FoldEffects) {
         let Some(offer) = self.offer.as_ref().filter(|_| self.supports(Feature::WithoutFencing)) else { return };
-        if self.lost.keys().all(|node| offer.stored_by.contains(node)) {
+        let is_saved_by_lost = self.lost.keys().all(|node| offer.stored_by.contains(node));
+        if is_saved_by_lost && conf.services_without_fencing().next().is_none() {
             return;
         }
         let Some(next) = model::conf::load_view(&offer.conf.text) else { return };
-        if let Some((why, remedy)) = self.changes_unfenced_service(conf, &next) {
+        let refusal = self
+            .requires_fencing_beside_absent_node(conf, &next, &offer.stored_by)
+            .or_else(|| self.changes_unfenced_service(conf, &next).filter(|_| !is_saved_by_lost));
+        if let Some((why, remedy)) = refusal {
             folded.offer_dropped = self.offer.take().map(|offer| (offer.conf, format!("{why}; {remedy}")));
         }
     }

@@ -269,7 +269,7 @@ impl<'a> Simulation<'a> {
                 .into(),
             );
         }
-        let refusal = self.state.changes_unfenced_service(&self.conf, &conf);
+        let refusal = self.state.refuse_change_without_fencing(&self.conf, &conf);
         if let Some((why, hint)) = refusal.or_else(|| self.engine.costs_quorum(&conf)) {
             return refuse(sentence!("{cause}; {remedy}", cause = why, remedy = hint).into());
         }

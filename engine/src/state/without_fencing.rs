@@ -95,6 +95,34 @@ impl ReplicatedState {
         }
     }
 
+    /// Why the services without fencing must not change like this now, and what to do first.
+    pub(crate) fn refuse_change_without_fencing(&self, now: &Conf, next: &Conf) -> Option<(Sentence, Sentence)> {
+        self.requires_fencing_beside_absent_node(now, next, &BTreeSet::new())
+            .or_else(|| self.changes_unfenced_service(now, next))
+    }
+
+    /// An absent node that has not saved `next` can boot alone and start the service, even if it was fenced.
+    pub(crate) fn requires_fencing_beside_absent_node(
+        &self,
+        now: &Conf,
+        next: &Conf,
+        saved_by: &BTreeSet<NodeId>,
+    ) -> Option<(Sentence, Sentence)> {
+        let mut staying = now.nodes.iter().filter(|node| next.nodes.iter().any(|it| it.id == node.id));
+        let node = &staying.find(|node| !self.members.contains_key(&node.id) && !saved_by.contains(&node.id))?.name;
+        let unfenced: BTreeSet<&ServiceName> = now.services_without_fencing().map(|it| it.instance()).collect();
+        let service = &next.services.iter().find(|it| !it.skips_fencing && unfenced.contains(it.instance()))?.name;
+        Some((
+            sentence!(
+                "{service} cannot require fencing while {node} is offline, because that node has the old \
+                 configuration and could still start the service without fencing",
+                service,
+                node
+            ),
+            sentence!("let {node} join the cluster first, or remove it from the cluster if it is gone for good", node),
+        ))
+    }
+
     /// A lost node runs these services by the configuration that it has. Returns the reason and what to do first.
     pub(crate) fn changes_unfenced_service(&self, now: &Conf, next: &Conf) -> Option<(Sentence, Sentence)> {
         let node = node_name(now, *self.lost.keys().next()?);
