@@ -81,12 +81,7 @@ impl RunningService {
         if !adopted {
             return false;
         }
-        if local.resources.is_empty() {
-            local.resources = statuses(&local.service, ResourceState::Started, now);
-            for resource in local.parts.resting(&local.service) {
-                local.mark(&resource, ResourceState::Stopped, now);
-            }
-        }
+        local.list_found_resources(now);
         self.plan_checks(&local.service, &local.parts, now, agents);
         true
     }

@@ -12,7 +12,7 @@ use crate::message::ReportOutcome;
 use crate::runner::assignment::{LocalQuorum, LocalReport};
 use crate::runner::attempts::Attempts;
 use crate::runner::isolation::Parts;
-use crate::runner::sequence::{Agents, Sequence};
+use crate::runner::sequence::{Agents, Sequence, statuses};
 
 /// Node-local data about a service, in any state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,6 +74,17 @@ impl LocalServiceData {
         sequence.current = Some((id, resource));
         reports.extend(epoch.map(|epoch| self.progress(epoch)));
         false
+    }
+
+    /// A service that the first probe found running has no list of its resources yet.
+    pub(crate) fn list_found_resources(&mut self, now: Time) {
+        if !self.resources.is_empty() {
+            return;
+        }
+        self.resources = statuses(&self.service, ResourceState::Started, now);
+        for resource in self.parts.resting(&self.service) {
+            self.mark(&resource, ResourceState::Stopped, now);
+        }
     }
 
     /// Records a change to one of the service's resources.

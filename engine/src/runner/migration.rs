@@ -40,6 +40,7 @@ impl LocalService {
                     return;
                 }
                 agents.abort_checks(&running.checks);
+                local.list_found_resources(now);
                 let sequence = Sequence::migrate(&local.service, Operation::MigrateTo, peer);
                 *work = ServiceActivity::Moving { epoch, sequence };
             }
@@ -53,6 +54,7 @@ impl LocalService {
                 reports.push(local.report(epoch, ReportOutcome::MigrationFailed { failure: local.not_whole(now) }));
             }
             (Assignment::MigrateFrom(_), _) if ask.quorum == LocalQuorum::Yes => {
+                local.list_found_resources(now);
                 let sequence = Sequence::migrate(&local.service, Operation::MigrateFrom, peer);
                 *work = ServiceActivity::Moving { epoch, sequence };
             }
