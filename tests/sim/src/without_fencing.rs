@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::addresses::{AddressJob, AddressTask, ClientResponse, HardwareAddress, HolderClaim, ProbeId, ProbeResult};
-use engine::{Event, Run};
+use engine::{Event, Operation, Run};
 use model::conf::services::without_fencing::FloatingAddress;
 use model::ids::{Epoch, NodeId, ResourceName, ServiceName};
 use model::rhel6_text::ServiceState;
@@ -224,6 +224,17 @@ impl Sim {
         let is_separated = |epoch| self.network.separated_starts.contains(&(id, other, run.instance.clone(), epoch));
         self.network.yielded.contains(&(other, run.instance.clone()))
             || self.epoch_of(id, run).is_some_and(is_separated)
+            || self.repairs_during_merge(id, other, run)
+    }
+
+    /// `id` restarts a part of the service that it has kept in a merge, while `other` is still stopping its own.
+    fn repairs_during_merge(&self, id: NodeId, other: NodeId, run: &Run) -> bool {
+        let record = self.daemon(id).and_then(|daemon| daemon.engine.replicated()?.services.get(&run.service));
+        let mut starts = self.network.separated_starts.iter();
+        let mut agents = self.nodes.get(&other).into_iter().flat_map(|node| node.runs.values());
+        record.is_some_and(|record| record.state == ServiceState::Started)
+            && starts.any(|(on, apart_from, instance, _)| (*on, *apart_from, instance) == (other, id, &run.instance))
+            && agents.any(|agent| agent.service == run.instance && agent.operation == Operation::Stop)
     }
 
     /// A resource of a service without fencing starts. The nodes from which `id` is separated may run it, too.
