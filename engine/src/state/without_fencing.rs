@@ -108,18 +108,21 @@ impl ReplicatedState {
         next: &Conf,
         saved_by: &BTreeSet<NodeId>,
     ) -> Option<(Sentence, Sentence)> {
-        let mut staying = now.nodes.iter().filter(|node| next.nodes.iter().any(|it| it.id == node.id));
+        let mut staying =
+            now.nodes.iter().filter(|node| next.nodes.iter().any(|it| it.id == node.id || it.name == node.name));
         let node = &staying.find(|node| !self.members.contains_key(&node.id) && !saved_by.contains(&node.id))?.name;
         let unfenced: BTreeSet<&ServiceName> = now.services_without_fencing().map(|it| it.instance()).collect();
         let service = &next.services.iter().find(|it| !it.skips_fencing && unfenced.contains(it.instance()))?.name;
         Some((
             sentence!(
-                "{service} cannot require fencing while {node} is offline, because that node has the old \
-                 configuration and could still start the service without fencing",
+                "{service} cannot require fencing while {node} is offline, because that node would miss the change",
                 service,
                 node
             ),
-            sentence!("let {node} join the cluster first, or remove it from the cluster if it is gone for good", node),
+            sentence!(
+                "let {node} join the cluster first, or remove it from the cluster and keep it switched off",
+                node
+            ),
         ))
     }
 
