@@ -1,7 +1,7 @@
 //! Two nodes that hold the same addresses find each other by their claims, and the one with the lower rank yields.
 //! While all nodes are members, the law keeps them apart and nothing is sent.
 
-use model::ids::{ServiceName, Time};
+use model::ids::{NodeId, ServiceName, Time};
 
 use super::AddressWatch;
 use crate::addresses::{AddressTask, HolderClaim};
@@ -22,6 +22,8 @@ pub(super) struct ClaimState {
     heard: Option<(Time, HolderClaim)>,
     /// As of the last state. A node has none while it rejoins.
     generation: u64,
+    /// This node has given way to a holder that has sent no claim since.
+    pub(super) has_yielded_without_claims: bool,
 }
 
 impl ClaimState {
@@ -93,6 +95,8 @@ impl Engine {
         if let Some(watch) = watch.filter(|_| is_peer) {
             self.answer_claim(now, watch, &claim, out);
             if !claim.is_indirect {
+                watch.probe.contested_probes = 0;
+                watch.claims.has_yielded_without_claims = false;
                 watch.claims.heard = (!claim.has_yielded).then_some((now, claim));
             }
         }
@@ -108,15 +112,35 @@ impl Engine {
             // The link of the addresses may be split, and nothing shows on which side the clients are. Both serve.
             Holding::Yes if claim.is_indirect && own.connection() >= claim.connection() => {}
             Holding::Yes if claim.has_yielded || own.rank() > claim.rank() => watch.run(AddressTask::Announce, out),
-            Holding::Yes => {
-                watch.run(AddressTask::Remove, out);
-                watch.run(AddressTask::Claim(HolderClaim { has_yielded: true, ..own }), out);
-                self.yield_service(now, watch, claim, out);
-            }
+            Holding::Yes => self.yield_service(now, watch, (claim.node, claim.generation), out),
         }
     }
 
-    fn yield_service(&mut self, now: Time, watch: &AddressWatch, winner: &HolderClaim, out: &mut EngineOutput) {
+    /// A node that has started alone may have an outdated cluster.conf. The other node sends no claims if it has removed
+    /// this one, or if the addresses now belong to a service that requires fencing.
+    pub(super) fn yield_to_holder_without_claims(
+        &mut self,
+        now: Time,
+        watch: &mut AddressWatch,
+        out: &mut EngineOutput,
+    ) {
+        if let Some(holder) = watch.probe.holder_without_claims()
+            && self.runner.holding(&watch.name) == Holding::Yes
+        {
+            watch.claims.has_yielded_without_claims = true;
+            self.yield_service(now, watch, (holder, 0), out);
+        }
+    }
+
+    fn yield_service(
+        &mut self,
+        now: Time,
+        watch: &AddressWatch,
+        (winner, generation): (NodeId, u64),
+        out: &mut EngineOutput,
+    ) {
+        watch.run(AddressTask::Remove, out);
+        watch.run(AddressTask::Claim(HolderClaim { has_yielded: true, ..self.own_claim(watch) }), out);
         let record = self.replicated().and_then(|state| state.services.get(&watch.name));
         let epoch = record.filter(|record| record.owner == Some(self.me)).map(|record| record.epoch);
         if epoch.is_some() {
@@ -124,8 +148,8 @@ impl Engine {
                 at: now,
                 incarnation: self.incarnation,
                 service: watch.name.clone(),
-                to: winner.node,
-                generation: winner.generation,
+                to: winner,
+                generation,
             });
         }
         self.runner.give_up(&watch.name, epoch, &mut out.actions);

@@ -85,6 +85,7 @@ impl Engine {
         for watch in watches.services.values_mut() {
             self.send_probe(now, watch, &mut watches.last_probe, out);
             self.report_addresses(now, watch, out);
+            self.yield_to_holder_without_claims(now, watch, out);
             self.send_claim(now, watch, out);
         }
         self.addresses = watches;

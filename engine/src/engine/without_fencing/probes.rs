@@ -24,6 +24,8 @@ const SILENT_PROBES_MAX: u32 = 3;
 /// A lost owner hangs if neither its daemon nor its server has responded for this long. A daemon that runs sends
 /// several claims in that time.
 const HANG_MS: u64 = 600;
+/// Claims settle a conflict before this many probes in a row have found it.
+const CONTESTED_PROBES_MAX: u32 = 2;
 
 /// What a probe is for. A result counts only for the purpose under which its probe began.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -37,6 +39,8 @@ enum Purpose {
     Contest { holders: BTreeSet<NodeId>, epoch: Epoch },
     /// Does the owner that hangs still answer beside this node?
     Guard { hung: NodeId },
+    /// Does the other node answer beside this one, which has started alone?
+    Alone { peer: NodeId, epoch: Epoch },
 }
 
 #[derive(Debug, Clone, Default)]
@@ -49,6 +53,8 @@ pub(super) struct ProbeState {
     /// The last result under this purpose, and its time.
     result: Option<(Time, ProbeResult)>,
     silent_probes: u32,
+    /// The probes in a row that another holder has answered, since the last claim.
+    pub(super) contested_probes: u32,
     /// As of the last result under any purpose.
     pub(super) lacks_carrier: bool,
 }
@@ -56,6 +62,12 @@ pub(super) struct ProbeState {
 impl ProbeState {
     pub(super) fn next_at(&self) -> Option<Time> {
         self.running.is_none().then_some(self.due)
+    }
+
+    /// The other node, if this one has started alone, and the other holds the addresses without claiming them.
+    pub(super) fn holder_without_claims(&self) -> Option<NodeId> {
+        let Purpose::Alone { peer, .. } = self.purpose else { return None };
+        (self.contested_probes >= CONTESTED_PROBES_MAX).then_some(peer)
     }
 }
 
@@ -88,7 +100,11 @@ impl Engine {
         let Some(owner) = record.owner.filter(|_| record.state == ServiceState::Started) else { return Purpose::Links };
         if owner == self.me {
             let hung = record.addresses.taken_from.filter(|it| it.hangs && state.lost.contains_key(&it.node));
-            return hung.map_or(Purpose::Links, |hung| Purpose::Guard { hung: hung.node });
+            return match (hung, state.lost.keys().next()) {
+                (Some(hung), _) => Purpose::Guard { hung: hung.node },
+                (None, Some(&peer)) if state.is_alone => Purpose::Alone { peer, epoch },
+                (None, _) => Purpose::Links,
+            };
         }
         // An address may be missing from a service that is frozen or partial.
         let is_whole = !record.frozen && record.stopped_parts.is_empty();
@@ -139,6 +155,14 @@ impl Engine {
                 }
                 self.dirty = true;
                 DOUBT_PAUSE_MS
+            }
+            Purpose::Alone { peer, .. } if has_heard(peer) => {
+                watch.probe.contested_probes = watch.probe.contested_probes.saturating_add(1);
+                CONTEST_PAUSE_MS
+            }
+            Purpose::Alone { .. } => {
+                watch.probe.contested_probes = 0;
+                CONTEST_PAUSE_MS
             }
         };
         watch.probe.running = None;
@@ -212,7 +236,9 @@ impl Engine {
             .is_some_and(|lost| lost.restarting && !lost.victim);
         // A state that was formed without the holder has no owner.
         let is_holder = record.owner.is_none_or(|owner| owner == node);
-        if is_holder && claim.is_none() && !is_restarting && unserved_ms >= HANG_MS {
+        // It took the addresses without claims, so it may run another server than the one that the checks expect.
+        let has_other_conf = self.is_alone() && watch.claims.has_yielded_without_claims;
+        if is_holder && claim.is_none() && !is_restarting && !has_other_conf && unserved_ms >= HANG_MS {
             OutsideHolder::Hangs(node)
         } else {
             OutsideHolder::Answers(node)

@@ -169,11 +169,13 @@ pub(super) fn run(addresses: &[FloatingAddress], sends_requests: bool, report: i
 }
 
 fn ask(sockets: &NeighborSockets, linked: &[LinkedAddress], result: &mut ProbeResult) -> io::Result<()> {
+    // By default, Linux answers for its addresses on each of its links in the same segment.
+    let own: BTreeSet<_> = netlink::links()?.iter().filter_map(|link| link.hardware).map(HardwareAddress).collect();
     for _ in 0..REQUESTS {
         linked.iter().try_for_each(|address| sockets.request(address))?;
         sockets.receive(Instant::now() + REQUEST_PAUSE, |answer| {
             for (asked, senders) in linked.iter().zip(&mut result.answers) {
-                let is_new = !result.hardware.contains(&answer.hardware) && senders.len() < SENDERS_MAX;
+                let is_new = !own.contains(&answer.hardware) && senders.len() < SENDERS_MAX;
                 if asked.address == answer.address && is_new {
                     senders.insert(answer.hardware);
                 }
