@@ -17,7 +17,7 @@ use model::conf::types::{Conf, Service};
 use model::ids::{NodeName, ServiceName, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence;
-use model::status::{Alarm, AlarmKind, ClusterStatus, Phase, ServiceStatus};
+use model::status::{Alarm, AlarmKind, ClusterStatus, Membership, Phase, ServiceStatus};
 use node::corosync::addresses::Addresses;
 use tokio::sync::{broadcast, mpsc, watch};
 
@@ -56,6 +56,8 @@ pub(super) struct Duplicates {
     /// Those of them that ran at the last query, each with the command that stops it.
     pub(super) units: BTreeMap<String, String>,
     removed: BTreeMap<IpAddr, Alarm>,
+    /// Whether the last status had two nodes, of which one was not a member.
+    lacked_peer: bool,
 }
 
 fn things(service: &Service) -> Vec<ActiveObject> {
@@ -76,6 +78,7 @@ impl Duplicates {
             with_leftovers: BTreeSet::new(),
             units: BTreeMap::new(),
             removed: BTreeMap::new(),
+            lacked_peer: false,
         }
     }
 
@@ -192,10 +195,26 @@ impl Duplicates {
 
     /// Another node had an address of a service. If the service runs here, directs its clients back to this node.
     pub(super) fn reclaim(&self, alarm: &Alarm, status: &ClusterStatus) {
-        let service = alarm.service.as_ref().and_then(|name| status.service(name));
-        let is_here =
-            |it: &&ServiceStatus| it.owner.as_ref().and_then(|owner| status.node(owner)).is_some_and(|it| it.local);
-        let Some(service) = service.filter(is_here).filter(|it| it.state == ServiceState::Started) else { return };
+        if let Some(service) = alarm.service.as_ref().and_then(|name| status.service(name)) {
+            self.announce(service, status);
+        }
+    }
+
+    /// One of two nodes may have run alone by an outdated cluster.conf, with addresses that belong here now. When it
+    /// joins, directs the clients back to this node.
+    pub(super) fn reclaim_after_join(&mut self, status: &ClusterStatus) {
+        let lacks_peer = status.nodes.len() == 2 && status.nodes.iter().any(|node| node.member != Membership::Member);
+        if std::mem::replace(&mut self.lacked_peer, lacks_peer) && !lacks_peer {
+            status.services.iter().for_each(|service| self.announce(service, status));
+        }
+    }
+
+    /// Announces the addresses of the service if it runs here.
+    fn announce(&self, service: &ServiceStatus, status: &ClusterStatus) {
+        let is_here = service.owner.as_ref().and_then(|owner| status.node(owner)).is_some_and(|owner| owner.local);
+        if !is_here || service.state != ServiceState::Started {
+            return;
+        }
         for thing in self.configured.get(&service.name).into_iter().flatten() {
             if let (ActiveObject::Address(IpAddr::V4(address)), true) = (thing, self.sets_addresses) {
                 address::announce_again(*address);

@@ -174,6 +174,7 @@ impl Alarms {
 
     /// Looks for duplicates, and adds all alarms to a status that the engine has just created.
     pub(super) fn complete(&mut self, status: &mut ClusterStatus) {
+        self.duplicates.reclaim_after_join(status);
         let found = self.duplicates.check(&self.context.node, status);
         self.set(AlarmSource::Duplicates, found);
         self.set(AlarmSource::Leaving, leaving::alarms(&self.context.node, status));
