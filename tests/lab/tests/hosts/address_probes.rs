@@ -73,6 +73,22 @@ impl Site {
         assert!(matches!(&spans[..], [span] if span.host == owner && span.until.is_none()), "{spans:?}");
     }
 
+    /// Leaves host 2 as the only member, with the service disabled.
+    fn lose_first_host(&self) {
+        self.cluster.lab.pull_plug(1).unwrap();
+        self.cluster.wait_members(2, &[2], SOON).unwrap();
+        self.serves(2);
+        sh(&self.cluster, 2, "echo absolutely | fence_ack_manual node1 && clusvcadm -d web");
+    }
+
+    /// Boots host 1, and waits until it has started the service by its old cluster.conf.
+    fn boot_first_host_alone(&self) {
+        self.cluster.lab.restore(1).unwrap();
+        let holds = || self.cluster.lab.holders(self.address).contains(&1).then_some(());
+        wait_for("node1 to start alone", 2 * SOON, holds).unwrap();
+        self.serves(1);
+    }
+
     fn filter(&self, host: usize, family: &str, rule: &str) {
         let chain = format!("add chain {family} test wall {{ type filter hook input priority 0; }}");
         sh(&self.cluster, host, &format!("nft 'add table {family} test; {chain}; add rule {family} test wall {rule}'"));
@@ -250,4 +266,49 @@ fn service_ends_up_on_the_switch_port_that_reaches_the_gateway() {
     lab.cut(owner, &[Nic::Ring0], CableFault::Silent).unwrap();
     site.serves(standby);
     site.reconnect(standby, lab::Lab::heal);
+}
+
+#[test]
+fn removed_node_gives_the_address_up_when_the_cluster_starts_its_service() {
+    let site = Site::prepare(SERVICE_ADDRESS);
+    let lab = &site.cluster.lab;
+    let _evidence = lab.evidence_on_panic();
+    site.start("Yes");
+    site.lose_first_host();
+    let warning = lab.sh_ok(Endpoint::Host(2), "ccs --rmnode node1 2>&1").unwrap();
+    sh(&site.cluster, 2, "ccs --setservice web require_fencing=1");
+    site.boot_first_host_alone();
+
+    sh(&site.cluster, 2, "clusvcadm -e web");
+    wait_for("one holder", SOON, || (lab.holders(site.address) == [2]).then_some(())).unwrap();
+    shows(&site.cluster, 1, "systemctl is-active nginx", "inactive");
+    site.serves(2);
+    let watch = lab.watch_address(site.address);
+    std::thread::sleep(OBSERVED);
+    let spans = watch.finish().unwrap();
+    assert!(matches!(&spans[..], [span] if span.host == 2), "{spans:?}");
+    assert!(warning.contains("node1 still has its old cluster.conf"), "{warning}");
+}
+
+#[test]
+fn clients_return_when_a_node_joins_that_ran_a_deleted_service() {
+    let site = Site::prepare(SERVICE_ADDRESS);
+    let lab = &site.cluster.lab;
+    let _evidence = lab.evidence_on_panic();
+    site.start("Yes");
+    site.lose_first_host();
+    let replace = "ccs --getconf | sed 's/name=\"web\" require_fencing=\"0\"/name=\"site\"/' >/root/new.conf";
+    sh(&site.cluster, 2, &format!("{replace} && ccs --apply /root/new.conf"));
+    site.cluster.wait_owner(2, "site", 2, SOON).unwrap();
+    lab.partition(&[&[1], &[2]], &[Nic::Ring0, Nic::Ring1]).unwrap();
+    site.boot_first_host_alone();
+
+    // The client sends nothing, so only an announcement can change its entry.
+    let hardware = lab.sh_ok(Endpoint::Host(2), "ip -br link show eth0 | awk '{ print $3 }'").unwrap();
+    let entry = format!("ip neighbour show to {SERVICE_ADDRESS} | grep {}", hardware.trim());
+    assert!(lab.sh_ok(Endpoint::Client, &entry).is_err());
+    lab.heal().unwrap();
+    wait_for("the client to know node2", SOON, || lab.sh_ok(Endpoint::Client, &entry).ok()).unwrap();
+    wait_for("one holder", SOON, || (lab.holders(site.address) == [2]).then_some(())).unwrap();
+    site.serves(2);
 }
