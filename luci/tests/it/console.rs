@@ -540,6 +540,37 @@ async fn a_node_is_added_to_a_running_cluster_and_deleted_again() {
 }
 
 #[tokio::test]
+async fn a_node_that_was_added_outside_luci_has_its_pages_and_can_still_be_added() {
+    let (_luci, fake, _nodes, mut browser) = cluster().await;
+    fake.change(|world| {
+        for node in world.nodes.values_mut() {
+            let conf = node.conf.clone().expect("conf").replace("config_version=\"1\"", "config_version=\"2\"");
+            let added = "<clusternode name=\"node4\" nodeid=\"4\"/></clusternodes>";
+            node.conf = Some(conf.replace("</clusternodes>", added));
+        }
+    });
+    browser.wait_for("/clusters/alpha/configure", "changed outside luci").await;
+    for page in ["/clusters/alpha/nodes/node4", "/clusters/alpha/nodes/node4/pair"] {
+        assert_eq!(browser.get(page).await.status, StatusCode::OK, "{page}");
+    }
+
+    let fourth = fake.node("node4").await;
+    let port = fourth.address.port().to_string();
+    let fields = [
+        ("node-0-name", "node4"),
+        ("node-0-host", "127.0.0.1"),
+        ("node-0-port", port.as_str()),
+        ("node-0-secret", PASSWORD),
+    ];
+    let page = "/clusters/alpha/add-node";
+    let task = browser.submit(page, page, &fields).await.location.expect("task");
+    browser.wait_for(&task, "confirm-pairing").await;
+    press(&mut browser, &task, "confirm").await;
+    browser.wait_for(&task, "task-done").await;
+    assert!(fake.change(|world| world.nodes["node4"].running));
+}
+
+#[tokio::test]
 async fn an_existing_cluster_is_added_through_one_node_and_the_others_wait_for_pairing() {
     let (_first, _fake, nodes, _browser) = cluster().await;
     let luci = TestApp::new().await;

@@ -36,6 +36,13 @@ pub struct NewNode {
     pub port: u16,
 }
 
+impl NewNode {
+    /// A node of which luci knows only the name in cluster.conf.
+    pub(crate) fn named(name: &NodeName) -> Self {
+        Self { name: name.clone(), host: name.to_string(), port: management::wire::api::PORT }
+    }
+}
+
 #[derive(sqlx::FromRow)]
 struct Row {
     id: NodeRow,

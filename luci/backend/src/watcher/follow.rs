@@ -19,7 +19,7 @@ use crate::incidents::StreamGap;
 use crate::repo::clusters::StoredStatus;
 use crate::repo::configuration::versions::{ConfOrigin, StoredConf};
 use crate::repo::history::events::ReceivedEvents;
-use crate::repo::nodes::Node;
+use crate::repo::nodes::{NewNode, Node};
 use crate::ricci_client::{Ricci, RicciError, StatusStream};
 
 /// Delay before the next member is tried in parallel.
@@ -49,6 +49,7 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
         position: None,
         last: None,
         learned: HashSet::new(),
+        nodes_learned_from: None,
         told: ReceivedEvents::default(),
         unstored: false,
         interrupted: None,
@@ -79,6 +80,8 @@ struct StreamFollower {
     last: Option<NodeName>,
     /// Configurations that are already stored.
     learned: HashSet<ConfDigest>,
+    /// The configuration whose nodes are all stored.
+    nodes_learned_from: Option<ConfDigest>,
     /// Events of the current stream.
     told: ReceivedEvents,
     unstored: bool,
@@ -259,6 +262,7 @@ impl StreamFollower {
         });
         self.unstored = true;
         self.store_missed(&facts).await;
+        self.learn_nodes().await;
         self.learn_conf(ricci).await;
     }
 
@@ -280,6 +284,24 @@ impl StreamFollower {
 
     fn is_live_from(&self, from: &NodeName) -> bool {
         matches!(&self.watcher.snapshot.borrow().link, StreamState::Live { from: now } if now == from)
+    }
+
+    /// Stores the nodes that were added outside luci, so that they can be paired, fenced and deleted.
+    async fn learn_nodes(&mut self) {
+        let status = self.watcher.snapshot.borrow().status.clone();
+        let Some(status) = status.filter(|status| is_good_view(status)) else { return };
+        let digest = status.conf.as_ref().map(|conf| conf.digest.clone());
+        if digest == self.nodes_learned_from {
+            return;
+        }
+        for node in status.nodes.iter().filter(|node| node.configured) {
+            let node = NewNode::named(&node.name);
+            if let Err(error) = self.watcher.repo.add_node(Some(self.watcher.cluster), &node).await {
+                tracing::error!(error = model::chain(&error), "a node cannot be stored");
+                return;
+            }
+        }
+        self.nodes_learned_from = digest;
     }
 
     /// Stores the active configuration if it was created outside luci.

@@ -17,6 +17,7 @@ use crate::app::clusters::setup::check_host_name;
 use crate::app::memory::tasks::PairSecret;
 use crate::app::tasks::inputs::Input;
 use crate::app::{App, AppError, Principal};
+use crate::ids::NodeRow;
 use crate::repo::clusters::Cluster;
 use crate::repo::nodes::{NewNode, Node};
 
@@ -202,10 +203,19 @@ impl App {
         }
         let NewNode { name, .. } = &node;
         self.admit(cluster, &join::AddNode { node: name.clone() }.into()).await?;
-        let row = self.add_entry(Some(cluster.id), &node).await?;
+        let row = self.add_or_reuse_entry(cluster, &node).await?;
         let address = sentence!("address {host}", host = node.host);
         self.audit(who, Some(&cluster.name), "add-node", name.as_str(), &address, "begun").await?;
         self.begin(who, Some(cluster.id), Input::AddNode { node: row }, vec![(row, secret)]).await
+    }
+
+    /// luci has a record of every node in cluster.conf, also of one that is not set up yet.
+    async fn add_or_reuse_entry(&self, cluster: &Cluster, node: &NewNode) -> Result<NodeRow, AppError> {
+        let nodes = self.repo.nodes_of(cluster.id).await?;
+        let is_untouched = |known: &&Node| known.name == node.name && known.fingerprint.is_none();
+        let Some(known) = nodes.iter().find(is_untouched) else { return self.add_entry(Some(cluster.id), node).await };
+        self.repo.move_node(known.id, &node.host, node.port).await?;
+        Ok(known.id)
     }
 
     /// Neither the last node can be deleted, nor a failed one that may still run services.

@@ -115,9 +115,8 @@ async fn adopt(app: &App, task: &Task, node: &Node, paired: &[Node]) -> Result<T
         app.repo.set_node_cluster(other.id, id, &other.name).await?;
     }
     for name in names.iter().filter(|name| **name != own) {
-        let other = NewNode { name: name.clone(), host: name.to_string(), port: management::wire::api::PORT };
         // No effect if an earlier attempt added the node.
-        app.repo.add_node(Some(id), &other).await?;
+        app.repo.add_node(Some(id), &NewNode::named(name)).await?;
     }
     let conf = StoredConf {
         version: document.version,
