@@ -504,9 +504,7 @@ async fn resources_are_nested_moved_and_removed_in_a_services_tree() {
     assert!(!conf.contains("<script ") && conf.contains("<ip "), "{conf}");
 }
 
-#[tokio::test]
-async fn a_node_is_added_to_a_running_cluster_and_deleted_again() {
-    let (_luci, fake, _nodes, mut browser) = cluster().await;
+async fn add_fourth_node(fake: &Fake, browser: &mut Browser) -> FakeNode {
     let fourth = fake.node("node4").await;
     let port = fourth.address.port().to_string();
     let fields = [
@@ -518,8 +516,15 @@ async fn a_node_is_added_to_a_running_cluster_and_deleted_again() {
     let page = "/clusters/alpha/add-node";
     let task = browser.submit(page, page, &fields).await.location.expect("task");
     browser.wait_for(&task, "confirm-pairing").await;
-    press(&mut browser, &task, "confirm").await;
+    press(browser, &task, "confirm").await;
     browser.wait_for(&task, "task-done").await;
+    fourth
+}
+
+#[tokio::test]
+async fn a_node_is_added_to_a_running_cluster_and_deleted_again() {
+    let (_luci, fake, _nodes, mut browser) = cluster().await;
+    let _fourth = add_fourth_node(&fake, &mut browser).await;
     fake.change(|world| {
         assert!(world.nodes["node4"].running);
         assert_eq!(world.nodes["node4"].key, world.nodes["node1"].key);
@@ -554,19 +559,7 @@ async fn a_node_that_was_added_outside_luci_has_its_pages_and_can_still_be_added
         assert_eq!(browser.get(page).await.status, StatusCode::OK, "{page}");
     }
 
-    let fourth = fake.node("node4").await;
-    let port = fourth.address.port().to_string();
-    let fields = [
-        ("node-0-name", "node4"),
-        ("node-0-host", "127.0.0.1"),
-        ("node-0-port", port.as_str()),
-        ("node-0-secret", PASSWORD),
-    ];
-    let page = "/clusters/alpha/add-node";
-    let task = browser.submit(page, page, &fields).await.location.expect("task");
-    browser.wait_for(&task, "confirm-pairing").await;
-    press(&mut browser, &task, "confirm").await;
-    browser.wait_for(&task, "task-done").await;
+    let _fourth = add_fourth_node(&fake, &mut browser).await;
     assert!(fake.change(|world| world.nodes["node4"].running));
 }
 
