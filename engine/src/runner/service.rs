@@ -550,8 +550,13 @@ impl LocalService {
                 false
             }
         };
-        let configured = ask.service(&self.local.service.name).filter(|_| may_start && ask.quorum == LocalQuorum::Yes);
-        if let Some(service) = configured {
+        if !may_start || ask.quorum != LocalQuorum::Yes {
+            return;
+        }
+        // The service may have been removed before its start could begin. The state still waits for a report.
+        let is_stopped = matches!(self.work, ServiceActivity::Stopped { .. });
+        let empty = ask.conf.filter(|_| is_stopped).map(|_| Service::empty(self.local.service.name.clone()));
+        if let Some(service) = ask.service(&self.local.service.name).or(empty.as_ref()) {
             self.work = ServiceActivity::Starting { epoch, sequence: self.start_rest(service, now, agents) };
             self.local.parts = Parts::default();
             self.local.service = Arc::new(service.clone());
