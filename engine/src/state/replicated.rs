@@ -310,6 +310,15 @@ impl ReplicatedState {
         self.lost.get(&node).is_some_and(lacks)
     }
 
+    /// Whether the last reset of a lost node has not been confirmed, and its other methods have the next turn.
+    pub(crate) fn retries_after_reset(&self, conf: &Conf, node: NodeId) -> bool {
+        let Some((lost, node)) = self.lost.get(&node).zip(conf.node_by_id(node)) else { return false };
+        let Some(watchdog) = node.watchdog_method() else { return false };
+        let running = lost.running.and_then(|(_, method)| node.methods.get(method as usize));
+        lost.last.as_ref().is_some_and(|last| last.succeeded && last.method == watchdog.name)
+            && running.is_none_or(|method| !method.is_watchdog())
+    }
+
     /// Whether a member resets later under the next configuration, or never.
     pub(crate) fn lengthens_wait(&self, conf: &Conf, next: &Conf) -> bool {
         let wait_ms = |conf, node| self.armed_wait_ms(conf, node).unwrap_or(u64::MAX);

@@ -101,7 +101,11 @@ impl Engine {
     fn own_counts(&self) -> impl Iterator<Item = (NodeId, Time, u64)> {
         let state = self.replicated().filter(|state| state.coordinator() == Some(self.me));
         let victims = state.into_iter().flat_map(|state| &state.lost).filter(|(_, it)| it.victim && !it.unwitnessed);
-        victims.filter_map(|(&node, _)| self.count_of(node).map(|(since, wait_ms)| (node, since, wait_ms)))
+        // The countdown is still over then, so a second reset would end every attempt before it begins.
+        let is_retrying = |node| self.joined.as_ref().is_some_and(|it| it.state.retries_after_reset(&it.conf, node));
+        victims
+            .filter(move |(node, _)| !is_retrying(**node))
+            .filter_map(|(&node, _)| self.count_of(node).map(|(since, wait_ms)| (node, since, wait_ms)))
     }
 
     /// When a round must confirm the end of the next countdown.
