@@ -116,8 +116,8 @@ impl Engine {
         }
     }
 
-    /// A node that has started alone may have an outdated cluster.conf. The other node sends no claims if it has removed
-    /// this one, or if the addresses now belong to a service that requires fencing.
+    /// A node that has started alone may have an outdated cluster.conf. The other node sends no claims if it has
+    /// removed this one, or if the addresses now belong to a service that requires fencing.
     pub(super) fn yield_to_holder_without_claims(
         &mut self,
         now: Time,
