@@ -67,6 +67,8 @@ pub struct ClusterOptions {
     pub fence_extra: Vec<String>,
     /// The attribute of the fence devices; `None`: they have the default, as those of users do.
     pub power_wait_s: Option<u32>,
+    /// The timeout of the watchdogs; `None`: the default.
+    pub watchdog_timeout_s: Option<u32>,
     /// The password the fence devices are configured with.
     pub fence_password: String,
     /// The fence devices are given by name, not by address.
@@ -96,6 +98,7 @@ impl ClusterOptions {
             witness: false,
             fence_extra: vec![String::new(); hosts],
             power_wait_s: Some(0),
+            watchdog_timeout_s: None,
             fence_password: BMC_PASSWORD.to_owned(),
             fence_by_name: false,
             fence_daemon: "post_join_delay=\"10\"".to_owned(),
@@ -151,7 +154,8 @@ impl ClusterOptions {
             );
         }
         if matches!(self.fencing, Fencing::Watchdog | Fencing::Both) {
-            devices += "    <fencedevice name=\"watchdog\" agent=\"fence_watchdog\"/>\n";
+            let timeout = self.watchdog_timeout_s.map_or(String::new(), |seconds| format!(" timeout=\"{seconds}\""));
+            devices += &format!("    <fencedevice name=\"watchdog\" agent=\"fence_watchdog\"{timeout}/>\n");
         }
         for number in 1..=self.absent {
             nodes += &format!(

@@ -35,6 +35,8 @@ const PREVIOUS_BOOT: &str = "journalctl -q -b -1 -o short-precise -n 60 || true"
 #[test]
 fn daemon_that_is_killed_after_its_lease_does_not_delay_the_reset_by_i6300esb() {
     let mut options = late_kills::options(5000);
+    // The default leaves survivors about 4 s to renew their leases in the new ring, and emulated hosts need that long.
+    options.watchdog_timeout_s = Some(15);
     options.fence_daemon = "post_join_delay=\"200\" fast_detection=\"0\"".to_owned();
     options.files.push(("/etc/modules-load.d/watchdog.conf".to_owned(), "i6300esb\n".to_owned(), 0o644));
     let cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).with_kernels().unwrap()).unwrap();
