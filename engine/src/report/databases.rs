@@ -6,7 +6,7 @@ use model::conf::services::databases::ReplicationMode;
 use model::ids::{NodeId, NodeName};
 use model::status::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Protection};
 
-use crate::database::{Condition, Link, Observation, Position, Role};
+use crate::database::{Condition, Link, Observation, Position, Repair, Role};
 use crate::message::DatabaseMessage;
 use crate::state::databases::replication::{CopyReport, JobPurpose};
 use crate::state::databases::view::DatabaseView;
@@ -141,6 +141,7 @@ impl DatabaseView<'_> {
             (Role::Erase { .. }, _) => Condition::Empty,
             (Role::Demote, _) => Condition::Stopped { position: None },
             (_, Some((_, broken @ (Condition::Foreign | Condition::Failed(_))))) => broken.clone(),
+            (Role::Standby { repair: Repair::Never, .. }, Some((_, Condition::Diverged))) => Condition::Diverged,
             (Role::Standby { source: Some(_), .. }, _) if purpose == JobPurpose::Follow => standby(Position::default()),
             (_, Some((_, Condition::Empty | Condition::Copying | Condition::Rewinding))) => Condition::Empty,
             (Role::Stop, _) => Condition::Stopped { position: None },
