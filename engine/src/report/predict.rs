@@ -107,6 +107,8 @@ pub(super) struct Simulation<'a> {
     pub(super) fencing: FencingProgress,
     /// Starts take longer than stops. Otherwise both end at the same moment.
     pub(super) stops_end_first: bool,
+    /// The cluster comes to rest while a node that has returned from a split is not ready for services yet.
+    pub(super) rejoins_slowly: bool,
     /// This work ends only when nothing else is left to do.
     pub(super) slow_work: BTreeSet<AgentWork>,
     /// The work that has ended since the last loss of nodes.
@@ -130,6 +132,7 @@ impl<'a> Simulation<'a> {
             ring: engine.ring.members.clone(),
             fencing: FencingProgress::default(),
             stops_end_first: false,
+            rejoins_slowly: false,
             slow_work: BTreeSet::new(),
             finished_work: BTreeSet::new(),
             steps: Vec::new(),
@@ -223,8 +226,13 @@ impl<'a> Simulation<'a> {
         self.until = at.plus_ms(HORIZON_MS);
         self.change(|state, conf, folded| {
             state.fold_hello(at, conf, node, &hello, folded);
-            state.fold_ready(at, conf, node, member.incarnation, true, folded);
         });
+        if self.rejoins_slowly {
+            self.settle(&FenceFaults::default());
+        }
+        let at = self.now;
+        self.until = at.plus_ms(HORIZON_MS);
+        self.change(|state, conf, folded| state.fold_ready(at, conf, node, member.incarnation, true, folded));
     }
 
     /// The owner reports that the resource of a drill is not running.

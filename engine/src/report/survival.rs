@@ -287,6 +287,12 @@ impl Engine {
             slow_starts.stops_end_first = true;
             after.variants.push(self.predict_trial(&slow_starts, trial, &faults));
         }
+        // Services that start before a returning node is ready leave its room to others.
+        if after.reunited.is_some() && has_competing_services(&before.conf) {
+            let mut slow_return = before.clone();
+            slow_return.rejoins_slowly = true;
+            after.variants.push(self.predict_trial(&slow_return, trial, &faults));
+        }
         for slow_work in slow_groups(&before.conf, &after) {
             let mut delayed = before.clone();
             delayed.slow_work = slow_work;
