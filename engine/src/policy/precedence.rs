@@ -184,6 +184,8 @@ impl Queue<'_, '_> {
         let Veto::Rule(Breach::Apart(other)) = veto else { return None };
         let can_leave = |it: &&ServiceRecord| !it.frozen && !it.is_stuck() && it.state != ServiceState::Failed;
         let record = self.state.services.get(other).filter(|it| it.owner == Some(node)).filter(can_leave)?;
-        (self.conf.precedence(other) > self.conf.precedence(name)).then_some(record)
+        // Placement rules stop no service until every lost node is fenced, which may never happen.
+        let stays = record.state == ServiceState::Started && !self.state.lost.is_empty();
+        (!stays && self.conf.precedence(other) > self.conf.precedence(name)).then_some(record)
     }
 }
