@@ -55,11 +55,10 @@ pub(super) fn sides_merge(sides: &[Simulation<'_>]) -> bool {
     sides.iter().all(|side| side.state.supports(Feature::MergedHalves) && spares_all(side))
 }
 
-/// The cluster once the link has returned. Services without fencing have moved during the split, so the placement rules
-/// may then stop others. `None` if there are no such services, or if the other nodes do not simply rejoin.
+/// The cluster once the link has returned. A service that has outlasted the split can stop then: with a dependency that
+/// ran on the other side, or for a placement rule. `None` unless other nodes simply rejoin.
 pub(super) fn after_reunion<'a>(before: &Simulation<'a>, sides: &[Simulation<'a>]) -> Option<Simulation<'a>> {
-    before.conf.services_without_fencing().next()?;
-    if !sides_merge(sides) {
+    if !sides_merge(sides) || sides.iter().all(|side| side.state.lost.is_empty()) {
         return None;
     }
     let wins = |one: &Simulation<'_>, other: &Simulation<'_>| {
