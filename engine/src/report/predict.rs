@@ -201,10 +201,11 @@ impl<'a> Simulation<'a> {
         self.change(|state, conf, folded| state.fold_membership(at, conf, ViewTag(0), nodes, folded));
     }
 
-    /// A lost node returns from the other side of a split, where it has run these services. It stops those that it does
-    /// not own.
-    pub(super) fn rejoin(&mut self, node: NodeId, member: &Member, running: BTreeSet<ServiceName>) {
+    /// A lost node returns from `own_side` of a split, if that had quorum. It stops the services that it does not own.
+    pub(super) fn rejoin(&mut self, node: NodeId, member: &Member, own_side: Option<&Self>) {
         let at = self.now;
+        let records = || own_side.into_iter().flat_map(|side| side.state.services.iter());
+        let running = records().filter(|(_, it)| it.owner == Some(node) && it.state == ServiceState::Started);
         let hello = Hello {
             nonce: 0,
             at,
@@ -213,7 +214,7 @@ impl<'a> Simulation<'a> {
             boot: member.boot.clone(),
             protocol: member.protocol,
             state: None,
-            claims: running.into_iter().map(|service| (service, Claim::Full)).collect(),
+            claims: running.map(|(service, _)| (service.clone(), Claim::Full)).collect(),
             instances: BTreeMap::new(),
             conf: Some(self.state.conf.clone()),
             withheld_conf: None,
@@ -226,6 +227,9 @@ impl<'a> Simulation<'a> {
         self.until = at.plus_ms(HORIZON_MS);
         self.change(|state, conf, folded| {
             state.fold_hello(at, conf, node, &hello, folded);
+            for (service, _) in records().filter(|(_, record)| record.copies.runs_on(node)) {
+                state.fold_copy(at, conf, node, (service, CopyState::Running), folded);
+            }
         });
         if self.rejoins_slowly {
             self.settle(&FenceFaults::default());

@@ -4,7 +4,6 @@
 use model::conf::types::Conf;
 use model::feature::Feature;
 use model::ids::NodeId;
-use model::rhel6_text::ServiceState;
 
 use crate::engine::Engine;
 use crate::engine::membership::merging::wins_by_actions;
@@ -68,10 +67,7 @@ pub(super) fn after_reunion<'a>(before: &Simulation<'a>, sides: &[Simulation<'a>
         sides.iter().reduce(|first, second| if wins(first, second) == Some(false) { second } else { first })?;
     let mut reunited = winner.clone();
     for (&node, member) in before.state.members.iter().filter(|(node, _)| winner.state.lost.contains_key(node)) {
-        let own_side = sides.iter().filter(|side| side.state.members.contains_key(&node));
-        let records = own_side.flat_map(|side| side.state.services.iter());
-        let running = records.filter(|(_, record)| record.owner == Some(node) && record.state == ServiceState::Started);
-        reunited.rejoin(node, member, running.map(|(name, _)| name.clone()).collect());
+        reunited.rejoin(node, member, sides.iter().find(|side| side.state.members.contains_key(&node)));
     }
     reunited.settle(&FenceFaults::default());
     Some(reunited)
