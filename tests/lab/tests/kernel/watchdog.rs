@@ -34,7 +34,8 @@ const PREVIOUS_BOOT: &str = "journalctl -q -b -1 -o short-precise -n 60 || true"
 /// `LAB_ROUNDS=20` for every kind of kill, twice.
 #[test]
 fn daemon_that_is_killed_after_its_lease_does_not_delay_the_reset_by_i6300esb() {
-    let mut options = late_kills::options(5000);
+    // A killed daemon has to rejoin within its lease, and on an emulated host it needs about 14 s for that.
+    let mut options = late_kills::options(12_000);
     // The default leaves survivors about 4 s to renew their leases in the new ring, and emulated hosts need that long.
     options.watchdog_timeout_s = Some(15);
     options.fence_daemon = "post_join_delay=\"200\" fast_detection=\"0\"".to_owned();
