@@ -116,11 +116,10 @@ impl LocalServiceData {
         LocalReport::Progress { service: self.service.name.clone(), epoch, resources: self.resources.clone() }
     }
 
-    /// Reports the resources again if the state lists fewer of them as started, as a new state does after a merge. The
-    /// daemon watches only those that are listed.
+    /// Reports the resources again if one is started that the state does not list so, as after a merge. The daemon
+    /// watches only those that are listed.
     pub(crate) fn unlisted(&self, epoch: Epoch, listed: &[ResourceStatus]) -> Option<LocalReport> {
-        let count_started = |all: &[ResourceStatus]| all.iter().filter(|it| it.state == ResourceState::Started).count();
-        if count_started(listed) >= count_started(&self.resources) {
+        if listed == self.resources || started(&self.resources).is_subset(&started(listed)) {
             return None;
         }
         Some(LocalReport::Unlisted { service: self.service.name.clone(), epoch, resources: self.resources.clone() })
@@ -131,6 +130,10 @@ impl LocalServiceData {
         let words = "some resources of the service are not running";
         not_running(NodeName::default(), &ResourceName(self.service.name.to_string()), at, words.to_owned())
     }
+}
+
+fn started(resources: &[ResourceStatus]) -> BTreeSet<&ResourceName> {
+    resources.iter().filter(|it| it.state == ResourceState::Started).map(|it| &it.name).collect()
 }
 
 /// The result of a check that need not be run.
