@@ -110,8 +110,13 @@ impl DatabaseView<'_> {
         }
     }
 
+    pub(super) fn has_diverged(&self, node: NodeId) -> bool {
+        self.replication.reports.get(&node).is_some_and(|it| it.observation.condition == Condition::Diverged)
+    }
+
     /// The next report of a member if its disk and its driver succeed at once. Copies that are broken stay so.
-    pub(super) fn predicted_news(&self, node: NodeId) -> Option<DatabaseMessage> {
+    /// `returns_diverged`: the node has rejoined with a diverged copy, whose report the state has forgotten.
+    pub(super) fn predicted_news(&self, node: NodeId, returns_diverged: bool) -> Option<DatabaseMessage> {
         let replication = self.replication;
         if !replication.disks.contains_key(&node) {
             return Some(DatabaseMessage::Disk(None));
@@ -139,6 +144,7 @@ impl DatabaseView<'_> {
             (Role::Create, Some((_, missing))) if self.lacks_data() => missing.clone(),
             (Role::Create, _) => standby(self.predicted_end()),
             (Role::Erase { .. }, _) => Condition::Empty,
+            (Role::Demote, None | Some((_, Condition::Diverged))) if returns_diverged => Condition::Diverged,
             (Role::Demote, _) => Condition::Stopped { position: None },
             (_, Some((_, broken @ (Condition::Foreign | Condition::Failed(_))))) => broken.clone(),
             (Role::Standby { repair: Repair::Never, .. }, Some((_, Condition::Diverged))) => Condition::Diverged,

@@ -113,6 +113,8 @@ pub(super) struct Simulation<'a> {
     pub(super) slow_work: BTreeSet<AgentWork>,
     /// The work that has ended since the last loss of nodes.
     pub(super) finished_work: BTreeSet<AgentWork>,
+    /// The instances of databases that had diverged when their nodes returned from a split.
+    returned_diverged: BTreeSet<(ServiceName, NodeId)>,
     steps: Vec<Fact>,
 }
 
@@ -135,6 +137,7 @@ impl<'a> Simulation<'a> {
             rejoins_slowly: false,
             slow_work: BTreeSet::new(),
             finished_work: BTreeSet::new(),
+            returned_diverged: BTreeSet::new(),
             steps: Vec::new(),
         }
     }
@@ -222,6 +225,12 @@ impl<'a> Simulation<'a> {
             partition: None,
             rejoin: Some(Rejoin::default()),
         };
+        for name in self.conf.services_with_database() {
+            let database = own_side.and_then(|side| side.state.database(&side.conf, name));
+            if database.is_some_and(|it| it.has_diverged(node)) {
+                self.returned_diverged.insert((name.clone(), node));
+            }
+        }
         self.ring.push(node);
         self.losses.remove(&node);
         self.until = at.plus_ms(HORIZON_MS);
@@ -530,7 +539,8 @@ impl<'a> Simulation<'a> {
         for name in conf.services_with_database() {
             for node in self.state.members.keys().copied().collect::<Vec<_>>() {
                 let Some(view) = self.state.database(&conf, name) else { continue };
-                let Some(news) = view.predicted_news(node) else { continue };
+                let returns_diverged = self.returned_diverged.contains(&(name.clone(), node));
+                let Some(news) = view.predicted_news(node, returns_diverged) else { continue };
                 let database = view.database.name.clone();
                 self.change(|state, conf, folded| state.fold_database_news(at, conf, node, (&database, news), folded));
                 reported = true;

@@ -155,7 +155,9 @@ impl Sim {
         }
         let is_wrong = |name: &&ServiceName| !is_uncertain && !self.can_lose_race(&conf, fault, name);
         if let Some(name) = outcome.difference(&expected).find(is_wrong) {
-            world.violate(|| format!("{name} survives if {failure}, but was predicted to stay down"));
+            let point = survival.weak_points.iter().find(|it| it.failure == *fault && it.services.contains(name));
+            let why = point.map(|it| format!(": {}", it.why().text())).unwrap_or_default();
+            world.violate(|| format!("{name} survives if {failure}, but was predicted to stay down{why}"));
         }
         if world.violation.is_some() { Err(Box::new(world)) } else { Ok(()) }
     }
