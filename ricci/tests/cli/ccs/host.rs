@@ -3,8 +3,9 @@
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
-
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use crate::agent_support::{FakeRgmanager, Node};
 use model::conf::{digest, load};
@@ -231,16 +232,19 @@ fn the_fence_agents_of_the_host_are_listed_with_their_options() {
     assert!(code == 1 && err.contains("invalid fence agent name"), "{err}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn running_cluster_activates_a_change_immediately() {
-    let node = Node::start();
-    let user = User::paired(&node);
+/// An rgmanager at version 5 that accepts every configuration, and the text that is active in it. Its first response
+/// after a change takes `switch_time`.
+fn running_rgmanager(node: &Node, switch_time: Duration) -> (FakeRgmanager, Arc<Mutex<String>>) {
     let text = "<cluster name=\"alpha\" config_version=\"5\"><clusternodes><clusternode name=\"127.0.0.1\" nodeid=\"1\"/></clusternodes></cluster>\n";
     let in_force = Arc::new(Mutex::new(text.to_owned()));
     let held = Arc::clone(&in_force);
-    let _rgmanager = FakeRgmanager::listen(&node, move |ask| {
+    let is_switching = AtomicBool::new(false);
+    let rgmanager = FakeRgmanager::listen(node, move |ask| {
         let mut text = held.lock().unwrap();
         let version = |text: &str| load(text).conf.map_or(ConfVersion(0), |conf| conf.version);
+        if is_switching.swap(matches!(ask, SocketRequest::PutConf { .. }), Ordering::SeqCst) {
+            std::thread::sleep(switch_time);
+        }
         vec![match ask {
             SocketRequest::Conf => Reply::Conf { version: version(&text), digest: digest(&text), text: text.clone() },
             SocketRequest::PutConf { text: new, .. } => {
@@ -256,6 +260,30 @@ async fn running_cluster_activates_a_change_immediately() {
             _ => Reply::Error { text: "not asked for in this test".into() },
         }]
     });
+    (rgmanager, in_force)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn change_succeeds_although_rgmanager_is_slow_while_it_switches() {
+    let node = Node::start();
+    let user = User::paired(&node);
+    // Longer than the limit of an ordinary query, both in ricci and in ccs.
+    let (_rgmanager, _) = running_rgmanager(&node, Duration::from_secs(4));
+    tokio::task::spawn_blocking(move || {
+        user.done(&node, "--addservice web", "");
+        std::os::unix::fs::symlink(node.path("rgmanager.sk"), user.home.path().join("rgmanager.sk")).unwrap();
+        assert_eq!(user.ccs(&["--addservice", "mail"], ""), (0, String::new(), String::new()));
+        user.done(&node, "--getversion", "7\n");
+    })
+    .await
+    .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn running_cluster_activates_a_change_immediately() {
+    let node = Node::start();
+    let user = User::paired(&node);
+    let (_rgmanager, in_force) = running_rgmanager(&node, Duration::ZERO);
     tokio::task::spawn_blocking(move || {
         user.done(&node, "--addservice web", "");
         user.done(&node, "--getversion", "6\n");

@@ -218,7 +218,7 @@ impl Target {
     fn present(&mut self) -> Result<Option<String>, CcsError> {
         match self {
             Self::File(path) => read_file(path).map(Some),
-            Self::Local(client) => conf_in_force(client).map(|(_, text)| Some(text)),
+            Self::Local(client) => conf_in_force(client, QUICK_HERE).map(|(_, text)| Some(text)),
             Self::Host(remote) => host_conf(remote).map(|found| found.map(|found| found.text)),
         }
     }
@@ -321,10 +321,12 @@ impl Target {
         let assumption = Assumption::Conf { text: text.to_owned() };
         let prediction: Prediction = match self {
             Self::File(_) => return Ok(()),
-            Self::Local(client) => match ask_rgmanager(client, &SocketRequest::Predict { assumption })? {
-                Reply::Prediction { prediction } => *prediction,
-                _ => return Err(unexpected()),
-            },
+            Self::Local(client) => {
+                match reply_or_error(client.ask(&SocketRequest::Predict { assumption }, QUICK_HERE))? {
+                    Reply::Prediction { prediction } => *prediction,
+                    _ => return Err(unexpected()),
+                }
+            }
             Self::Host(remote) => match remote.call(calls::PREDICT.client_timeout_s(60), &assumption) {
                 Err(error) if error.code() == Some(ProblemCode::ClusterNotRunning) => return Ok(()),
                 result => result.map_err(|error| remote.fault(&error))?,
@@ -403,9 +405,9 @@ impl Target {
             Self::File(path) => write(path, text.as_bytes(), FILE_MODE).map(|()| Vec::new()),
             Self::Local(client) => {
                 let ask = SocketRequest::PutConf { text: text.to_owned(), origin: origin(), despite_agents };
-                match ask_rgmanager(client, &ask)? {
+                match reply_or_error(client.put_conf(&ask))? {
                     Reply::PutConf { result: PutConfResult::Accepted { version, findings, .. } } => {
-                        wait_until(version, || conf_in_force(client).map(|(version, _)| version)).map(|()| findings)
+                        wait_until(version, || Ok(Some(conf_in_force(client, SWITCH_LIMIT)?.0))).map(|()| findings)
                     }
                     Reply::PutConf { result: PutConfResult::Refused { findings } } => {
                         let errors: Vec<&Finding> =
@@ -504,9 +506,8 @@ fn refused(findings: &[&Finding], what_to_do: &str) -> CcsError {
     CcsError::new(format!("nothing was changed: {}{what_to_do}", told.join("\n")))
 }
 
-fn ask_rgmanager(client: &mut Client, ask: &SocketRequest) -> Result<Reply, CcsError> {
-    let is_change = matches!(ask, SocketRequest::PutConf { .. });
-    match if is_change { client.put_conf(ask) } else { client.ask(ask, QUICK_HERE) } {
+fn reply_or_error(response: Result<Reply, AskError>) -> Result<Reply, CcsError> {
+    match response {
         Ok(Reply::PermissionDenied) => Err(CcsError::new("Permission denied; run this command as root")),
         Ok(Reply::Error { text }) => Err(CcsError::new(crate::cluster::wait_reasons::after(text))),
         Ok(reply) => Ok(reply),
@@ -518,19 +519,20 @@ fn unexpected() -> CcsError {
     CcsError::new("unexpected response from rgmanager; check that rgmanager and this command have the same version")
 }
 
-fn conf_in_force(client: &mut Client) -> Result<(ConfVersion, String), CcsError> {
-    match ask_rgmanager(client, &SocketRequest::Conf)? {
+fn conf_in_force(client: &mut Client, limit: Duration) -> Result<(ConfVersion, String), CcsError> {
+    match reply_or_error(client.ask(&SocketRequest::Conf, limit))? {
         Reply::Conf { version, text, .. } => Ok((version, text)),
         _ => Err(unexpected()),
     }
 }
 
+/// `in_force` returns `None` if the version is not known yet.
 fn wait_until(
     wanted: ConfVersion,
-    mut in_force: impl FnMut() -> Result<ConfVersion, CcsError>,
+    mut in_force: impl FnMut() -> Result<Option<ConfVersion>, CcsError>,
 ) -> Result<(), CcsError> {
     let begun = Instant::now();
-    while in_force()? < wanted {
+    while in_force()?.is_none_or(|version| version < wanted) {
         if begun.elapsed() >= SWITCH_LIMIT {
             return Err(CcsError::new(format!(
                 "all members saved version {wanted}, but it did not become active within {} seconds; check the members with clustat",
@@ -577,6 +579,11 @@ pub(in crate::ccs) fn put_to_host(
         let fault = remote.fault(&error);
         CcsError { text: format!("{}{what_to_do}", fault.text), ..fault }
     })?;
-    wait_until(accepted.version, || Ok(host_conf(remote)?.map_or(ConfVersion::default(), |found| found.version)))?;
+    wait_until(accepted.version, || match remote.call(calls::CONF, &()) {
+        Ok(found) => Ok(Some(found.version)),
+        // rgmanager can be slow to respond while it switches to the new version.
+        Err(error) if matches!(error.code(), Some(ProblemCode::NotFound | ProblemCode::Timeout)) => Ok(None),
+        Err(error) => Err(remote.fault(&error)),
+    })?;
     Ok(accepted.findings)
 }
