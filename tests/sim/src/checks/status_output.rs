@@ -32,8 +32,11 @@ impl Sim {
             };
             *why == AddressReason::NoCarrier
         };
-        let has_no_loss = daemon.engine.replicated().is_some_and(|state| state.lost.is_empty());
-        let is_last_resort = has_no_loss && there.is_some_and(|node| node.tests.iter().any(lacks_carrier));
+        // Beside a lost node, which may hold the address, only the last owner can be that resort.
+        let may_be_resort = daemon.engine.replicated().is_some_and(|state| {
+            state.lost.is_empty() || state.services.get(service).is_some_and(|it| it.last_owner == Some(*on))
+        });
+        let is_last_resort = may_be_resort && there.is_some_and(|node| node.tests.iter().any(lacks_carrier));
         if !(candidate || is_last_resort) || !why::lets_run(&explanation) {
             self.violate(|| {
                 format!("n{id} starts {service} on n{on}, but explains that it may not run there: {explanation:?}")
