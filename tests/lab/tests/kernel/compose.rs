@@ -16,6 +16,9 @@ fn application_loses_no_order_with_watchdogs_and_a_witness() {
     // Heartbeats take much of an emulated processor.
     options.fence_daemon += " fast_detection=\"0\"";
     options.files.push(("/etc/modules-load.d/watchdog.conf".to_owned(), "i6300esb\n".to_owned(), 0o644));
+    // An emulated debug build needs a tenth of the processor to renew its lease. Beside Docker it would get 2 %.
+    let weight = "[Service]\nCPUWeight=1000\n".to_owned();
+    options.files.push(("/etc/systemd/system/rgmanager.service.d/weight.conf".to_owned(), weight, 0o644));
     let cluster = boot_with(options, |lab| shop::on_kernels(lab.with_console()).unwrap());
     let shop = Shop { lab: &cluster.lab, limit: 3 * SOON };
     let witness = "cluster-witness setup; HOME=/root ccs -h node1 -p westos --setwitness luci";
