@@ -513,7 +513,7 @@ fn lab_binary() -> Result<PathBuf> {
     if this.file_name().is_some_and(|name| name == "lab") {
         return Ok(this);
     }
-    this.ancestors().skip(1).take(2).map(|folder| folder.join("lab")).find(|path| path.is_file()).with_context(|| {
+    this.ancestors().skip(1).map(|folder| folder.join("lab")).find(|path| path.is_file()).with_context(|| {
         format!("no `lab` binary near {}; build it with `cargo build -p lab` or set LAB_BIN", this.display())
     })
 }

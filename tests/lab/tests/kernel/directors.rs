@@ -27,8 +27,7 @@ fn old_files() -> PathBuf {
 
 /// Runs `ccs` on the administrator's machine, which is not emulated.
 fn ccs(lab: &Lab, words: &str) -> String {
-    let test = std::env::current_exe().unwrap();
-    let program = test.ancestors().nth(2).unwrap().join("ccs");
+    let program = lab::cluster::built_programs().unwrap().join("ccs");
     let script = format!("cd {0} && HOME={0} {1} {words}", lab.folder().display(), program.display());
     let done = lab.exec_within(SOON, Endpoint::Client, &["sh", "-c", &script]).unwrap();
     assert!(done.ok(), "ccs {words}: {}{}", done.stdout, done.stderr);

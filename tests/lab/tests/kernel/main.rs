@@ -48,8 +48,7 @@ fn try_ccs(cluster: &Cluster, node: usize, words: &str) -> CommandOutput {
 }
 
 fn try_ccs_within(cluster: &Cluster, node: usize, words: &str, limit: Duration) -> CommandOutput {
-    let test = std::env::current_exe().unwrap();
-    let program = test.ancestors().nth(2).unwrap().join("ccs");
+    let program = lab::cluster::built_programs().unwrap().join("ccs");
     let (program, home) = (program.display(), cluster.lab.folder().display());
     let script = format!("echo {} | HOME={home} {program} -h {} -p westos {words}", iscsi::PASSWORD, host_name(node));
     cluster.lab.exec_within(limit, Endpoint::Client, &["sh", "-c", &script]).unwrap()
