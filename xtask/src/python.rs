@@ -8,7 +8,7 @@ use anyhow::Result;
 
 use crate::{packages, run};
 
-const TOOLS: [&str; 2] = ["ruff==0.14.0", "mypy==1.18.2"];
+const TOOLS: [&str; 2] = ["ruff==0.17.9", "mypy==2.5.0"];
 const COLLECTION: &str = "packaging/ansible";
 const TRIALS: &str = "ricci/rgmanager/src/readiness/trials";
 

@@ -8,9 +8,9 @@ use anyhow::{Context, Result, bail};
 
 use crate::{packages, run};
 
-const PACKAGE: &str = "axe-core@4.14.1";
-const ARCHIVE: &str = "axe-core-4.14.1.tgz";
-const SHA256: &str = "e6b0ce02b84d892e2e33e403485e7f3d6c29e2be6df65daf44d89ba564139745";
+const PACKAGE: &str = "axe-core@4.14.2";
+const ARCHIVE: &str = "axe-core-4.14.2.tgz";
+const SHA256: &str = "e371a5d1ea99627ab4c1a55c4bcea983e309887f5e86d91472c28a56c84f4d5c";
 
 /// Fetches it into `target/axe-core`, unless it is already there.
 pub(crate) fn fetch() -> Result<()> {
