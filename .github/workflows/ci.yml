@@ -15,7 +15,7 @@ permissions:
   contents: read
 
 env:
-  RUST: "1.95"
+  RUST: "1.100"
   CARGO_INCREMENTAL: "0"
 
 defaults:

@@ -1,6 +1,6 @@
 # Packages for Enterprise Linux 9 and 10. "cargo xtask package --rpm" fills in what stands in ${...}.
 #
-# rpmbuild compiles the programs without a network, from the crates in the source archive. They need Rust 1.95 or later; where the
+# rpmbuild compiles the programs without a network, from the crates in the source archive. They need Rust 1.100 or later; where the
 # distribution has an older one, install it with rustup and add "--without system_rust".
 # --define "programs FOLDER" packages programs that are compiled already.
 %bcond_without system_rust
@@ -35,7 +35,7 @@ Packager:       ${Maintainer}
 Source0:        luci-%{version}.tar.xz
 %if ! 0%{?programs:1}
 %if %{with system_rust}
-BuildRequires:  cargo >= 1.95
+BuildRequires:  cargo >= 1.100
 %endif
 BuildRequires:  gcc
 BuildRequires:  corosynclib-devel >= 3.1

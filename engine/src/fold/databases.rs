@@ -247,13 +247,13 @@ impl ReplicatedState {
                 "starting with an empty database is allowed only when the database cannot start because its \
                      data is lost; to see its current state, run clustat --why"
             );
-            return Some(text).filter(|_| !view.can_start_empty());
+            return (!view.can_start_empty()).then_some(text);
         }
         let (Command::RebuildCopy { node: name, .. } | Command::DiscardData { node: name, .. }) = command else {
             let text = sentence!(
                 "the database is not waiting for anything that accepting data loss would resolve; see clustat --why"
             );
-            return Some(text).filter(|_| !view.can_accept_loss());
+            return (!view.can_accept_loss()).then_some(text);
         };
         let Some(node) = conf.node(name).map(|node| node.id).filter(|node| view.is_copy_node(*node)) else {
             return Some(sentence!("{name} has no instance of the database", name));

@@ -65,7 +65,7 @@ impl<'a> Load<'a> {
     /// Adds the connectivity targets that members reach. Members of older releases do not report them.
     pub(crate) fn with_reachability(mut self, reachability: &'a Reachability) -> Self {
         let counts = !self.conf.connectivity.targets.is_empty() && self.state.supports(Feature::Connectivity);
-        self.reachability = Some(reachability).filter(|_| counts);
+        self.reachability = counts.then_some(reachability);
         self
     }
 

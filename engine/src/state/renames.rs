@@ -13,7 +13,7 @@ impl ReplicatedState {
     /// A name must not pass from one service to another in one version: a report that is on its way could mean either
     /// of them. Returns the reason and what to do.
     pub(crate) fn blocked_rename(&self, next: &Conf, now: &Conf) -> Option<(Sentence, Sentence)> {
-        let renames = Some(renames::between(now, next)).filter(|_| self.supports(Feature::Renaming))?;
+        let renames = self.supports(Feature::Renaming).then(|| renames::between(now, next))?;
         renames.iter().find_map(|(old, new)| {
             let why = |name: &ServiceName| {
                 sentence!("cannot rename {old} to {new}: another service has the name {name}", old, new, name)

@@ -58,7 +58,7 @@ fn is_answer(packet: &[u8], from: IpAddr, kind: u8, mark: &[u8; 16]) -> bool {
 
 /// The RFC 1071 checksum of an even number of bytes.
 fn checksum(packet: &[u8]) -> u16 {
-    let words = packet.chunks_exact(2).map(|pair| u32::from(u16::from_be_bytes([pair[0], pair[1]])));
+    let words = packet.as_chunks().0.iter().map(|&pair| u32::from(u16::from_be_bytes(pair)));
     let mut sum: u32 = words.sum();
     while sum > 0xffff {
         sum = (sum & 0xffff) + (sum >> 16);

@@ -15,7 +15,7 @@ fn writer() {
     let Some(root) = std::env::var_os(CHILD) else { return };
     let files = Files::open(Paths::below(std::path::Path::new(&root)));
     println!("writing");
-    for number in 0_u64.. {
+    for number in 0..u64::MAX {
         files.save_intents(&body(number)).unwrap();
     }
 }

@@ -45,7 +45,7 @@ pub fn decode(bytes: &[u8]) -> String {
 }
 
 fn decode_utf16(bytes: &[u8], read: fn([u8; 2]) -> u16) -> String {
-    let units = bytes.chunks_exact(2).map(|pair| read([pair[0], pair[1]]));
+    let units = bytes.as_chunks().0.iter().map(|&pair| read(pair));
     char::decode_utf16(units).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
 }
 

@@ -10,6 +10,9 @@
 //! `progress` (checks of results and waits), `crossings` (every request in every state).
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
+// For the tests; see Cargo.toml.
+use stateright as _;
+
 pub mod any_conf;
 pub mod checks;
 pub mod conf;

@@ -211,7 +211,7 @@ impl DatabaseView<'_> {
     fn role_in_vacancy(&self, node: NodeId) -> Option<(Role, JobPurpose)> {
         let replication = self.replication;
         let Some(roster) = replication.newest() else {
-            return Some((Role::Stop, JobPurpose::Stop)).filter(|_| !self.wants_copy(node));
+            return (!self.wants_copy(node)).then_some((Role::Stop, JobPurpose::Stop));
         };
         let is_going_down = !replication.has_stepped_down(roster.primary);
         if node == roster.primary && is_going_down {
@@ -253,7 +253,7 @@ impl DatabaseView<'_> {
             return BTreeSet::new();
         };
         // A crashed primary must recover and may need a rewind. Commits do not wait for that.
-        let previous = Some(roster.primary).filter(|_| !vacancy.has_crashed);
+        let previous = (!vacancy.has_crashed).then_some(roster.primary);
         let is_fit = |node: &NodeId| *node != primary && self.wants_copy(*node) && !self.replication.is_unusable(*node);
         roster.acknowledgers.iter().copied().chain(previous).filter(is_fit).collect()
     }

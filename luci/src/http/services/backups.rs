@@ -272,7 +272,7 @@ async fn restore(
                 all_clear: "The backup repository contains a backup that covers this point in time.",
                 ..ReviewPart::new(&review, "")
             };
-            shown = Some((part, Some(state_text::periods(&periods)).filter(|_| !periods.is_empty())));
+            shown = Some((part, (!periods.is_empty()).then(|| state_text::periods(&periods))));
         }
         Err(error) => errors = at_fields(form_errors(error)?),
     }

@@ -128,7 +128,7 @@ pub(in crate::http) async fn change_storage(
     let page = page(&app, who, &cluster, form).await?;
     let portal = fields.text("portal").to_owned();
     let target = fields.text("target").to_owned();
-    let targets = Some(vec![target]).filter(|_| !portal.is_empty());
+    let targets = (!portal.is_empty()).then(|| vec![target]);
     let user = fields.text("user").to_owned();
     let drbd_form = match &plan {
         Plan::CreateDrbd(new) => Some(drbd_form(&app, &cluster, Some(new)).await?),

@@ -101,7 +101,7 @@ async fn project(State(server): State<Server>, Json(query): Json<ProjectQuery>) 
     let web = json!({"image": "shop", "ports": [{"published": "8080"}]});
     let project = Project::read(&json!({"name": "shop", "services": {"web": web}}));
     let found = InspectedProject { application: application.expect("valid"), project, ..InspectedProject::default() };
-    let found = Some(found).filter(|_| server.name == "node1");
+    let found = (server.name == "node1").then_some(found);
     Json(ProjectFacts { architecture: Some("x86_64".into()), runs: found.is_some(), found, ..ProjectFacts::default() })
 }
 

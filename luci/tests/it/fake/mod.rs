@@ -1008,7 +1008,7 @@ async fn health(State(server): State<Server>) -> Response {
             file: "/var/lib/ricci/certificate.pem".into(),
             ends_at_ms: now().0 + year_ms,
         }],
-        links: Some(links).filter(|_| node.running),
+        links: node.running.then_some(links),
     };
     if let Some(fault) = node.fault {
         fault(&mut health);
@@ -1718,7 +1718,7 @@ struct WithPeer(RustlsAcceptor);
 
 impl<S: Send + 'static> Accept<TcpStream, S> for WithPeer {
     type Stream = <RustlsAcceptor as Accept<TcpStream, ()>>::Stream;
-    type Service = middleware::AddExtension<S, Peer>;
+    type Service = middleware::AddExtension<<RustlsAcceptor as Accept<TcpStream, S>>::Service, Peer>;
     type Future = Pin<Box<dyn Future<Output = io::Result<(Self::Stream, Self::Service)>> + Send>>;
 
     fn accept(&self, stream: TcpStream, service: S) -> Self::Future {

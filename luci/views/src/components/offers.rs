@@ -192,7 +192,7 @@ impl Offers {
             Some(text)
         };
         let name = || service.name.clone();
-        let freeze = Some(Text::from("the service is already frozen")).filter(|_| service.frozen);
+        let freeze = service.frozen.then(|| Text::from("the service is already frozen"));
         Self {
             start: ask(Command::Enable { service: name(), on: None, by_domain: false }),
             relocate: ask(Command::Relocate { service: name(), to: None }),

@@ -88,7 +88,7 @@ impl Story {
     fn judge(&self) -> (ClientCheckStatus, bool) {
         let duty = &self.nodes[0].0.duty;
         let situation = Situation {
-            owner: Some(&self.names[0]).filter(|_| duty.phase != Phase::Changing),
+            owner: (duty.phase != Phase::Changing).then_some(&self.names[0]),
             observer: Some(&self.names[1]),
             is_suspended: duty.is_suspended,
             is_at_limit: self.is_at_limit,

@@ -186,7 +186,7 @@ impl Tracker {
             if let Some(gap) = &mut report.gap {
                 gap.first_answer.get_or_insert(ended);
             }
-            self.last_answer = Some(ended).filter(|_| duty.role != Role::Former);
+            self.last_answer = (duty.role != Role::Former).then_some(ended);
             return;
         };
         if !was_in_gap {

@@ -194,7 +194,7 @@ impl Detector {
             Input::SwitchedOff { node, ordered } => {
                 // Silence means nothing from a node that sent no heartbeats before.
                 let was_heard = self.heard.get(&node).is_some_and(|at| at.plus_ms(SILENCE_MS) >= ordered);
-                self.switched_off = Some(node).filter(|_| was_heard);
+                self.switched_off = was_heard.then_some(node);
             }
             Input::Delayed => {
                 // The next tick announces it again.

@@ -82,7 +82,7 @@ impl Observer {
     /// new configuration can bring work. `None`: the driver has ended.
     async fn report(&mut self, values: Values, prefix: &str, is_idle: bool) -> Option<()> {
         let status = self.feed.status();
-        let mut pause = Some(EVERY).filter(|_| !is_idle);
+        let mut pause = (!is_idle).then_some(EVERY);
         if let Some(own) = local(&status) {
             let ended = own.attributes.keys().filter(|name| name.starts_with(prefix) && !values.contains_key(*name));
             let changed = values.iter().filter(|(name, value)| own.attributes.get(*name) != Some(value));

@@ -40,8 +40,8 @@ pub(super) fn encode(versions: &Versions) -> Vec<u8> {
 }
 
 pub(super) fn decode(bytes: &[u8]) -> Versions {
-    let entry = |bytes: &[u8]| Some((*bytes.first_chunk()?, i64::from_le_bytes(*bytes.last_chunk()?)));
-    bytes.chunks_exact(size_of::<Key>() + size_of::<i64>()).filter_map(entry).collect()
+    let (entries, _) = bytes.as_chunks::<{ size_of::<Key>() + size_of::<i64>() }>();
+    entries.iter().filter_map(|entry| Some((*entry.first_chunk()?, i64::from_le_bytes(*entry.last_chunk()?)))).collect()
 }
 
 /// A directory at one moment.

@@ -422,7 +422,7 @@ fn actions(primitive: &Primitive, is_promotable: bool, defaults: &Values, ledger
     let mut actions = Vec::new();
     for name in ["start", "stop", "promote", "demote", "notify", "migrate_to", "migrate_from"] {
         let own = primitive.operations.iter().rev().find(|operation| get(operation, "name") == name);
-        let values = own.or(Some(defaults).filter(|_| matches!(name, "start" | "stop")));
+        let values = own.or(matches!(name, "start" | "stop").then_some(defaults));
         if let Some(timeout) = values.and_then(|values| time(values, "timeout")) {
             actions.push(attributes([("name", name), ("timeout", timeout.as_str())]));
         }

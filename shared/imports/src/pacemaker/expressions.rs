@@ -92,7 +92,7 @@ fn condition(xml: &Xml, rule: ElementId, name: &str) -> Option<Effect> {
         _ => return None,
     };
     let condition = Condition { attribute: name.to_owned(), equals, at_least };
-    Some(Effect::Condition { condition, score: Some(score).filter(|_| !excludes) })
+    Some(Effect::Condition { condition, score: (!excludes).then_some(score) })
 }
 
 fn value<'n>(node: &'n Node, attribute: &str) -> Option<&'n str> {

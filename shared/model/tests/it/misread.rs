@@ -38,7 +38,7 @@ fn white_space_around_a_value_changes_nothing_without_a_finding() {
     assert!(sound.findings.is_empty(), "{:#?}", sound.findings);
     let mut silent = Vec::new();
     let quotes: Vec<usize> = SOUND.match_indices('\'').map(|(at, _)| at).collect();
-    for value in quotes.chunks_exact(2) {
+    for value in quotes.as_chunks::<2>().0 {
         for (at, space) in [(value[0] + 1, " "), (value[1], " "), (value[1], "&#10;"), (value[1], "\u{a0}")] {
             let changed = load(&format!("{}{space}{}", &SOUND[..at], &SOUND[at..]));
             if changed.findings.is_empty() && changed.conf != sound.conf {

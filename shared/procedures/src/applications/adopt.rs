@@ -196,7 +196,7 @@ impl AddApplication {
         if let Some(service) = entries.joined(&conf) {
             let owner = owner(cluster, &service.name).await?;
             wanted.nodes = nodes_of(&conf, std::slice::from_ref(&service.name));
-            wanted.source = Some(owner).filter(|_| joins == Some(DirectoryLocation::OnOwner)).or(wanted.source);
+            wanted.source = (joins == Some(DirectoryLocation::OnOwner)).then_some(owner).or(wanted.source);
         }
         require_in_service(cluster, &wanted.nodes).await?;
         let survey = match Box::pin(Survey::take(cluster, &wanted, &conf)).await? {

@@ -26,7 +26,6 @@ const VARIABLE: [&str; 9] = [
     r"\b\d+(\.\d+)? ?([kKMG]i?B|bytes)\b",
 ];
 
-#[expect(clippy::expect_used, reason = "the pattern is constant, and a test uses it")]
 static VARIABLE_PARTS: LazyLock<Regex> = LazyLock::new(|| Regex::new(&VARIABLE.join("|")).expect("a valid pattern"));
 
 pub(super) fn to_lab(text: &str) -> String {

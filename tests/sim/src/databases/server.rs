@@ -339,7 +339,7 @@ impl Model {
             }
         }
         self.halt(id, around.habits);
-        self.server(id).end = Some(end).filter(|_| !around.rng.chance(300));
+        self.server(id).end = (!around.rng.chance(300)).then_some(end);
     }
 
     fn promote(&mut self, id: NodeId, at_least: Option<Position>, around: &mut StepContext<'_>) {

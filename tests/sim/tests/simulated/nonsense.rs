@@ -2,8 +2,6 @@
 //! `tests/fuzz/corpus/message` has a sample of every message kind. This test delivers the samples and their mutations
 //! to members; `cargo xtask fuzz` does the same for longer.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::path::PathBuf;
 use std::sync::LazyLock;
 

@@ -2,8 +2,6 @@
 //! services refer to, references below references, several notations of one address or device, and changes while
 //! everything runs. Checked against what agents have started, not against the engines' state.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 

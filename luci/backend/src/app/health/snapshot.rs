@@ -179,7 +179,7 @@ impl App {
             let is_shared = is_of_nodes
                 && self.shared_risks(cluster).is_some()
                 && self.share_risk(cluster, key, acceptance.clone()).await.is_ok();
-            self.repo.set_acceptance(cluster.id, key, Some(&acceptance).filter(|_| !is_shared)).await?;
+            self.repo.set_acceptance(cluster.id, key, (!is_shared).then_some(&acceptance)).await?;
         }
         self.refresh_health(cluster).await
     }

@@ -28,7 +28,7 @@ impl Jobs<'_> {
         let mut is_canceled = false;
         loop {
             match tokio::time::timeout(HELD_POLL, &mut call).await {
-                Ok(ended) => return Some(ended).filter(|_| !is_canceled),
+                Ok(ended) => return (!is_canceled).then_some(ended),
                 Err(_) => is_canceled |= Box::pin(self.cancel_held()).await,
             }
         }

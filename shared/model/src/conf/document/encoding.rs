@@ -63,11 +63,8 @@ fn decode_utf32(bytes: &[u8]) -> Option<String> {
         [0, 0, 0, b'<', ..] => (false, bytes),
         _ => return None,
     };
-    let units = body.chunks_exact(4).map(|unit| {
-        let unit = [unit[0], unit[1], unit[2], unit[3]];
-        char::from_u32(if is_little { u32::from_le_bytes(unit) } else { u32::from_be_bytes(unit) })
-    });
-    units.collect()
+    let read = if is_little { u32::from_le_bytes } else { u32::from_be_bytes };
+    body.as_chunks().0.iter().map(|&unit| char::from_u32(read(unit))).collect()
 }
 
 /// `None` if the input is not UTF-16. Without a byte order mark, the zero byte next to the leading `<` identifies it.
@@ -79,10 +76,8 @@ fn decode_utf16(bytes: &[u8]) -> Option<String> {
         [0, b'<', ..] => (false, bytes),
         _ => return None,
     };
-    let units = body.chunks_exact(2).map(|pair| {
-        let pair = [pair[0], pair[1]];
-        if is_little { u16::from_le_bytes(pair) } else { u16::from_be_bytes(pair) }
-    });
+    let read = if is_little { u16::from_le_bytes } else { u16::from_be_bytes };
+    let units = body.as_chunks().0.iter().map(|&pair| read(pair));
     char::decode_utf16(units).collect::<Result<String, _>>().ok()
 }
 

@@ -277,7 +277,7 @@ impl Document {
             numbers.push((group, counts[&group]));
         }
         let ordinals: Vec<Option<usize>> =
-            numbers.iter().map(|(group, number)| Some(*number).filter(|_| counts[group] > 1)).collect();
+            numbers.iter().map(|(group, number)| (counts[group] > 1).then_some(*number)).collect();
         for (element, ordinal) in self.elements.iter_mut().zip(ordinals) {
             element.ordinal = ordinal;
         }

@@ -120,7 +120,7 @@ impl Patroni {
             let cluster: serde_json::Value = serde_json::from_str(cluster).ok()?;
             let members = cluster["members"].as_array()?;
             let is_known = members.iter().any(|it| it["name"] == standby && it["role"] == "sync_standby");
-            Some((host, standby.strip_prefix("node")?.parse().ok()?)).filter(|_| is_known)
+            is_known.then_some((host, standby.strip_prefix("node")?.parse().ok()?))
         })
     }
 }

@@ -1,8 +1,6 @@
 //! Compares the simulator's corosync model with traces from three real nodes. The model must reproduce every recorded
 //! trace and reject impossible ones.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 mod acceptor;
 mod trace;
 

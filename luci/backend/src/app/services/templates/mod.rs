@@ -155,7 +155,7 @@ impl App {
             match ricci.call(calls::SECRET.of(&account.secret), &()).await {
                 Ok(Secret { value }) => {
                     self.audit_task(who, "show-password", task).await?;
-                    let user = Some(account.user.clone()).filter(|_| server != Some(Server::Redis));
+                    let user = (server != Some(Server::Redis)).then(|| account.user.clone());
                     return Ok(ServiceLogin {
                         user,
                         password: value,
