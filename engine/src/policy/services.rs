@@ -95,7 +95,10 @@ pub(crate) fn plan_services(
         };
         let has_rules = conf.has_rules(name);
         let competes = has_exclusive || has_rules;
-        let postponed = competes && is_undecided && starts.or(relocates).is_some();
+        // A primary leaves a node in standby only if another node can take over.
+        let needs_successor = matches!(decided, Some((Decision::Stop { .. }, Reason::Standby { .. })))
+            && view.service.is_some_and(|it| it.database.is_some());
+        let postponed = competes && is_undecided && (starts.or(relocates).is_some() || needs_successor);
         let asked = load.take_asked() && pending.as_ref() != Some(&own);
         if postponed || asked {
             agenda.wait(name);
