@@ -71,6 +71,8 @@ pub enum Feature {
     Watchdog,
     /// After a split, halves that have not begun to fence each other merge, and their services keep running.
     MergedHalves,
+    /// The failure of a copy is dropped when its node is no longer in the failover domain.
+    DroppedCopyFailures,
     /// `require_fencing="0"`.
     WithoutFencing,
     /// The recovery of a service that keeps failing right after its start slows down.
@@ -201,6 +203,7 @@ impl Feature {
             Self::ComparedPrograms | Self::FirstStartWithoutNodes | Self::ShortCountdown | Self::StoppedSbd => 12,
             Self::ClusterStop | Self::CleanLeaves | Self::ExpectedGuests | Self::RepeatedQueries => 12,
             Self::DataIdentity | Self::MergedHalves | Self::RecoveryPauses | Self::WithoutFencing => 12,
+            Self::DroppedCopyFailures => 12,
         }
     }
 

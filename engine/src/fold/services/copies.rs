@@ -76,6 +76,19 @@ impl ReplicatedState {
         }
     }
 
+    /// A node outside the failover domain has no copy to repair, so no report would end its failure.
+    pub(crate) fn forget_failures_outside_domains(&mut self, conf: &Conf) {
+        if !self.supports(Feature::DroppedCopyFailures) {
+            return;
+        }
+        for name in conf.services_with_copies() {
+            let Some(mut record) = self.services.get_mut(name) else { continue };
+            record.copies.nodes.retain(|node, copy| {
+                !matches!(copy, CopyState::Failed(_)) || copy.is_unstopped() || is_in_domain(conf, name, *node)
+            });
+        }
+    }
+
     /// A request for a service with `copies="all"` ends when every node has started or stopped its copy, or failed to.
     pub(crate) fn finish_copy_requests(&mut self, conf: &Conf, folded: &mut FoldEffects) {
         for name in conf.services_with_copies() {
