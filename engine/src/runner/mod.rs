@@ -154,12 +154,20 @@ impl Runner {
             }
             // A frozen service keeps its resting parts in the queue.
             ServiceActivity::Running(running) => {
-                running.change.is_none() && running.queue.iter().all(|repair| matches!(repair, Repair::Rest(_)))
+                running.change.as_ref().is_none_or(|change| self.awaits_leftover(entry, change.sequence()))
+                    && running.queue.iter().all(|repair| matches!(repair, Repair::Rest(_)))
             }
             ServiceActivity::Stopped { .. }
             | ServiceActivity::StartFailed { .. }
             | ServiceActivity::StopFailed { .. } => true,
         })
+    }
+
+    /// Whether the next resource to start is still with another service, which may be waiting for an operator.
+    fn awaits_leftover(&self, entry: &LocalService, sequence: &Sequence) -> bool {
+        let next =
+            sequence.todo.front().filter(|_| sequence.operation == Operation::Start && sequence.current.is_none());
+        next.is_some_and(|next| self.runs.uses.is_going(&entry.local.service.name, next))
     }
 
     /// Services that run, or may run, on this node.
