@@ -1,7 +1,5 @@
 //! Two hosts without a fence device decide by ARP and neighbor discovery whether to take a service over.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 

@@ -1,7 +1,5 @@
 //! From fresh hosts to a cluster by copying files: what rgmanager refuses, what it takes over, and life without DNS.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use lab::cluster::{Cluster, ClusterOptions};
 use lab::{Endpoint, Lab, LabOptions, wait_for};
 use model::status::{Alarm, AlarmKind};

@@ -1,6 +1,5 @@
 //! For tests that do what an administrator does: read what a command shows, and follow its advice.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 #![expect(clippy::print_stdout, reason = "a failed test shows the advice that it has followed")]
 
 use std::time::Duration;

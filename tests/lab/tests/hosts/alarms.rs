@@ -1,7 +1,5 @@
 //! Faults of a running node that its services do not show: each raises an alarm on every member.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::{Endpoint, wait_for};
 use model::status::{Alarm, AlarmKind};

@@ -1,7 +1,5 @@
 //! The real `ansible-playbook` with our collection, over ssh from another machine.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::fs;
 use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};

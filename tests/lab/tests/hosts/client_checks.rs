@@ -1,6 +1,6 @@
 //! Client checks on hosts, judged by a client.
 
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the tests print figures")]
+#![expect(clippy::print_stdout, reason = "the tests print figures")]
 
 use std::time::{Duration, Instant, SystemTime};
 

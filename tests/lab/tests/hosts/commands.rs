@@ -1,7 +1,5 @@
 //! Everyday commands on lab hosts: their exact output, and the exit codes that scripts check.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions};

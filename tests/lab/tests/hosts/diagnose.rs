@@ -1,8 +1,6 @@
 //! `clustat --diagnose` on one cluster, cause after cause: it names the right one, the command that it prints repairs
 //! it, and a client gets the page again.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
 

@@ -1,8 +1,6 @@
 //! `clustat --diagnose` on clusters whose nodes have all joined: it names what would fail next, or why a service is
 //! down, and its command repairs that.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 
 use crate::admission::START_PACEMAKER;

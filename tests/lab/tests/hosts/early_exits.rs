@@ -1,7 +1,5 @@
 //! A server that exits a moment after each start, because its settings have a typo on both nodes.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::net::SocketAddrV4;
 use std::time::SystemTime;
 

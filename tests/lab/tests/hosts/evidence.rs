@@ -1,7 +1,5 @@
 //! The verdict before a failure, compared with what the hosts do after it.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 use lab::database::{DatabaseCluster, POSTGRESQL};
 use lab::{BmcMode, Endpoint, wait_for};

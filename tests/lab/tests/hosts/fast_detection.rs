@@ -1,6 +1,5 @@
 //! Failures that are certain skip corosync's timeouts. Pauses do not, and no healthy node is fenced.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 #![expect(clippy::print_stdout, reason = "the times are results")]
 
 use std::net::SocketAddrV4;

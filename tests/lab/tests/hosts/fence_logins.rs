@@ -1,7 +1,5 @@
 //! Management boards with a new password, without power, or without a list of cipher suites: the advice must work.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::time::{Duration, Instant};
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};

@@ -1,7 +1,5 @@
 //! Hosts as `apt install` leaves them, on which a test types the commands of the manual.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::time::Duration;
 
 use lab::cluster::SERVICE_ADDRESS;

@@ -1,7 +1,5 @@
 //! Migrates Heartbeat pairs by following the manual, then tests each pair as its source article does.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 mod without_fencing;
 
 use std::fs;

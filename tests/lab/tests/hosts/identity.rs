@@ -1,8 +1,6 @@
 //! The procedures of docs/guides/replace-a-node.md and docs/guides/add-or-remove-a-node.md that change the identity of
 //! a node, on one cluster.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};

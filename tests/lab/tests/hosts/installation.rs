@@ -1,6 +1,5 @@
 //! The folder of `cargo xtask release`, and the commands of the README on hosts that install from it.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 #![expect(clippy::print_stdout, reason = "the test prints its time")]
 
 use std::fs;

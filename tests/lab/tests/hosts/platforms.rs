@@ -1,8 +1,6 @@
 //! From fresh hosts to a failover, as the page of each platform says. The agents are the distribution's; the hypervisor
 //! is on one more host: a mock, sushy-tools or libvirt.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::time::Duration;
 
 use lab::{BMC_PASSWORD, BMC_USER, LabOptions, Nic, wait_for};

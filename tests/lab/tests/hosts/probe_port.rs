@@ -1,7 +1,5 @@
 //! Nodes in routed subnets behind the HAProxy of the manual. The fourth host is the router and the balancer.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::time::SystemTime;
 
 use lab::cluster::SERVICE_ADDRESS;

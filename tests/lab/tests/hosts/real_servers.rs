@@ -1,7 +1,7 @@
 //! Servers as Debian installs them, each protected with one command, through the events of their daily life. Clients
 //! and process lists judge. `SERVERS=squid,slapd` selects rows of the table.
 
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the test prints its table")]
+#![expect(clippy::print_stdout, reason = "the test prints its table")]
 
 mod settings;
 mod table;

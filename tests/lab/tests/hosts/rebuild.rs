@@ -1,6 +1,5 @@
 //! `ccs --backupcluster` and `--rebuildcluster`: a cluster loses all nodes, and comes back on fresh hosts.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 #![expect(clippy::print_stdout, reason = "the guide quotes the output")]
 
 use std::time::Duration;

@@ -1,7 +1,5 @@
 //! The daemon is killed or exits on lab hosts: no accepted request is lost, and services keep running.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
 

@@ -2,7 +2,7 @@
 //! databases are on file systems that all hosts reach (loop devices, as a shared disk is), and a client keeps writing
 //! until the power is cut: no row that was committed may be missing afterwards.
 
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the test prints its counts")]
+#![expect(clippy::print_stdout, reason = "the test prints its counts")]
 
 use std::process::Command;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! The files that follow a service, with Debian's nginx and certbot. A client judges which settings are served.
 
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the tests print figures")]
+#![expect(clippy::print_stdout, reason = "the tests print figures")]
 
 use std::time::{Duration, Instant};
 

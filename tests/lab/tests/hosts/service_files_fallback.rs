@@ -1,6 +1,6 @@
 //! A typo in the files that follow a service, in a server that has no test of its own. A client judges what is served.
 
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the tests print advice")]
+#![expect(clippy::print_stdout, reason = "the tests print advice")]
 
 use std::net::SocketAddrV4;
 use std::time::{Duration, Instant, SystemTime};

@@ -1,8 +1,6 @@
 //! Services on lab hosts: corosync, the packaged OCF agents, fencing over IPMI, our rgmanager and commands. The holder
 //! of the address is read from the hosts, not from the engine.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};

@@ -1,8 +1,6 @@
 //! Two hosts lose contact. If both can fence, one survives; if neither can, they merge again. They never run the service
 //! at the same time.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::net::SocketAddrV4;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};

@@ -1,7 +1,5 @@
 //! Helpers for the lab's own tests: short waits, addresses, and the check that nothing is left of a lab.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};

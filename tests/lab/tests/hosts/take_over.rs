@@ -1,6 +1,5 @@
 //! Running clusters of Pacemaker and keepalived are taken over under a client, with the commands of the manual.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 #![expect(clippy::print_stdout, reason = "shows what the administrator reads")]
 
 use std::net::SocketAddrV4;

@@ -1,7 +1,6 @@
 //! A short token timeout, as administrators set it for quick failovers: the service is back within seconds after a
 //! power cut, and the nodes that are left stay together while the lost one is off.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 #![expect(clippy::print_stdout, reason = "the time is a result")]
 
 use std::net::SocketAddrV4;

@@ -1,7 +1,5 @@
 //! Trials and failed starts publish no setting and change no file. Planned work that fails ends with clients served.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use lab::Endpoint;
 use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
 

@@ -1,7 +1,5 @@
 //! Nothing passes unchecked: each fault is in the first answer of `clustat --ready --try`, or "Yes" names the gap.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use lab::Endpoint;
 use lab::cluster::{Cluster, ClusterOptions, RELOAD};
 

@@ -1,8 +1,6 @@
 //! Forms of units and scripts whose state says little about their server. The processes of the hosts judge: each server
 //! is a `sleep` with a number of its own.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::time::Duration;
 
 use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, OLD_DAEMON, RELOAD, released_daemon};

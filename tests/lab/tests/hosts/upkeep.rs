@@ -1,7 +1,6 @@
 //! Measures the service outage of each maintenance operation: the table in `docs/measurements.md`.
 //! `UPDATE_EXPECT=1` writes it with the seconds measured.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 #![expect(clippy::print_stderr, reason = "the measurements help to diagnose a failure")]
 
 use std::fs;

@@ -1,7 +1,7 @@
 //! Two applications with what their templates propose, and 24 things that administrators do to them. A client on another
 //! machine judges the verdict, the move drill and a rolling maintenance. `CASES="taken harmless"` selects some.
 
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic, and the test prints its table")]
+#![expect(clippy::print_stdout, reason = "the test prints its table")]
 
 use lab::archives::install_line;
 use lab::cluster::{Cluster, ClusterOptions};

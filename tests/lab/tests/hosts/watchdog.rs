@@ -1,6 +1,5 @@
 //! The watchdog as a fence method: it resets a node exactly when the others rely on that.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 #![expect(clippy::print_stdout, reason = "the times are results")]
 
 use std::net::SocketAddrV4;

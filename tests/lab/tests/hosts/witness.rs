@@ -1,7 +1,6 @@
 //! False fencing success on lab hosts: the BMC accepts the command and reports the power as off, but does nothing. With
 //! `require_witness` that report starts no recovery, and the node disproves it when it reconnects.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 #![expect(clippy::print_stdout, reason = "the test prints its counts")]
 
 use std::time::Duration;

@@ -1,8 +1,6 @@
 //! fence_xvm end to end: the packaged agent on hosts of the lab, the packaged fence_virtd on another machine of their
 //! network, and libvirt's built-in test driver for the virtual machines (docs/reference/fencing.md#fence_xvm).
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
-
 use std::path::Path;
 use std::time::Duration;
 

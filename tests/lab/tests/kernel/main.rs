@@ -1,6 +1,6 @@
 //! Hosts with a kernel of their own: what namespaces cannot show. `cargo xtask lab --kernel` runs these tests.
 
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "test helpers may panic and print durations")]
+#![expect(clippy::print_stdout, reason = "print durations")]
 
 mod balancer;
 mod compose;

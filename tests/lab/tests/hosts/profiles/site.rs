@@ -1,6 +1,5 @@
 //! Two nodes with a closed firewall and a web server, and the steps that the stories of all profiles share.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 #![expect(clippy::print_stdout, reason = "the commands and the pauses are part of the result")]
 
 use std::time::{Duration, SystemTime};
