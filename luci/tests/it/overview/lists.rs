@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use backend::language::Language;
 use backend::repo::accounts::users::Role;
 use model::rhel6_text::ServiceState;
-use model::status::{Reason, ResourceState};
+use model::status::{Reason, ResourceState, ServiceEvidence};
 
 use super::sizes;
 use crate::api::Script;
@@ -216,6 +216,20 @@ async fn unfenced_node_is_deleted_neither_by_the_form_nor_by_the_api() {
     let mut script = Script::new(&stage.luci, Role::Administrator).await;
     let (status, body) = script.ask("DELETE", "/api/v1/clusters/alpha/nodes/node1", serde_json::Value::Null).await;
     assert!(status == StatusCode::CONFLICT && body.to_string().contains("node1 must be fenced first"), "{body}");
+}
+
+#[tokio::test]
+async fn service_without_fencing_can_be_restarted_beside_an_unfenced_node() {
+    for skips_fencing in [false, true] {
+        let mut stage = empty().await;
+        fill(&mut stage, 3).await;
+        let evidence = ServiceEvidence { skips_fencing, ..ServiceEvidence::default() };
+        stage.fake.change(|world| world.service_evidence = Some(evidence));
+        sizes::lose(&stage.fake, "node1");
+        stage.browser.wait_for(&format!("{HERE}/nodes"), "acknowledge-fence").await;
+        let page = stage.browser.get(HERE).await;
+        assert_eq!(page.body.contains("until then the service stays on its current node"), !skips_fencing);
+    }
 }
 
 #[tokio::test]

@@ -181,8 +181,8 @@ impl Offers {
             request: service.request.as_ref().map(|request| (&request.command, request.origin.as_str())),
             is_locked: status.locked,
         };
-        let lost: Vec<NodeName> =
-            status.nodes.iter().filter(|node| node.fencing.is_some()).map(|node| node.name.clone()).collect();
+        let awaited = status.nodes.iter().filter(|node| node.fencing.is_some() && !service.skips_fencing());
+        let lost: Vec<NodeName> = awaited.map(|node| node.name.clone()).collect();
         let ask = |command: Command| {
             let text: Text = match standing.admit(&command) {
                 Admission::Accepted => standing.admit_unfenced(&command, &lost)?.beside_buttons.into(),
