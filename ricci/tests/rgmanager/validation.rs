@@ -66,6 +66,7 @@ fn conf(agents: &[(&str, &str)]) -> String {
     )
 }
 
+/// The kernel counts pages only approximately, so a later reading can be lower than an earlier one.
 fn peak_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
@@ -156,7 +157,8 @@ async fn unresponsive_agent_gives_a_warning_and_does_not_delay_others() {
         assert!(told.contains(expected), "{expected}\nis not in\n{told}");
     }
     assert!(!told.contains("Forks") && !told.contains("Vanishes"), "{told}");
-    assert!(peak_kib() - before < 16_384, "memory grew by {} KiB", peak_kib() - before);
+    let grown = peak_kib().saturating_sub(before);
+    assert!(grown < 16_384, "memory grew by {grown} KiB");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -42,7 +42,8 @@ async fn forms_of_strangers_take_little_memory_however_many_come_at_once() {
     let answers = join_all(posts).await;
     assert!(answers.iter().all(|status| status.is_client_error()), "{answers:?}");
     // Each hash takes 19 MiB. Other tests run in the same process.
-    assert!(peak_mib() - before < 1000, "{} MiB", peak_mib() - before);
+    let grown = peak_mib().saturating_sub(before);
+    assert!(grown < 1000, "{grown} MiB");
 }
 
 #[tokio::test]
