@@ -103,12 +103,16 @@ fn advice_without_data(name: &str, database: &DatabaseStatus) -> Sentence {
     let offline = Vec::from_iter(offline.map(|copy| copy.node.clone()));
     let other = nodes_with_other_data(database);
     let search = if !other.is_empty() {
+        // Only the source's data is compared with cluster.conf, so another node may have the recorded data.
         sentence!(
-            "The data on {nodes} is not the data that the cluster expects for this database. To use it \
-                 anyway, set the source attribute in cluster.conf to the node that has it.",
+            "There is data on {nodes}. To use it, set the database's source attribute in cluster.conf to the \
+                 node that has it. If it is the database's former data, the database then starts by itself.",
             nodes = super::problem::list(&other)
         )
-        .with_command(sentence!("Then run:"), format!("clusvcadm --accept-loss {name}"))
+        .with_command(
+            sentence!("To use the data even if it is not, also run:"),
+            format!("clusvcadm --accept-loss {name}"),
+        )
     } else if offline.is_empty() && database.term == 0 && database.kind == DatabaseKind::Postgresql {
         // It has data by cluster.conf, but has never run in this cluster.
         sentence!(

@@ -565,7 +565,7 @@ fn advice_for_lost_data_names_the_commands_that_fit() {
         ("postgresql", "empty", 0, "If a rebuild of the cluster has not finished, repeat `ccs --rebuildcluster`", true),
         ("redis", "empty", 0, "Check that the disks", false),
         ("postgresql", "offline", 0, "Bring node2 back.", true),
-        ("mariadb", "waiting", 0, "The data on node2 is not the data that the cluster expects", false),
+        ("mariadb", "waiting", 0, "There is data on node2. To use it, set the database's source attribute", false),
     ] {
         let why = json!({ "cause": "missing-copies", "nodes": ["node2"], "has_no_data": true });
         let copies = [model::status::CopyStatus {

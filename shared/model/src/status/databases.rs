@@ -345,7 +345,7 @@ impl DatabaseReason {
                 sentence!("the database may have kept running on {nodes}, so newer data may exist there", nodes)
             }
             Self::MissingCopies { has_no_data: true, .. } => {
-                sentence!("the database had data before, but no online node has that data")
+                sentence!("the database had data before, but no online node is known to have that data")
             }
             Self::MissingCopies { .. } => {
                 sentence!("the latest committed transactions may exist only on {nodes}", nodes)

@@ -401,7 +401,7 @@ fn lost_data_of_all_nodes_is_restored_with_and_without_the_roles_of_its_copies()
         db.cluster.wait_members(1, &[1, 2], db.limit)?;
         if !also.is_empty() {
             db.sh(1, "! clusvcadm -e db")?;
-            wait_problem(&db, 1, "no online node has that data", true)?;
+            wait_problem(&db, 1, "no online node is known to have that data", true)?;
         }
         ccs(&db, 1, "--restoredatabase db time=latest node=node2")?;
         ensure!(numbers(&client(&db, POSTGRESQL.list)?) == (1..=number).collect(), "other rows were restored");

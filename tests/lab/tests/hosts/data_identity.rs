@@ -13,7 +13,7 @@ use crate::backups::{DATA, FOLDER, boot_with_folder, ccs, client, refused, wait_
 use crate::redis::REDIS;
 
 const LIMIT: Duration = Duration::from_secs(240);
-const NO_DATA: &str = "the database had data before, but no online node has that data";
+const NO_DATA: &str = "the database had data before, but no online node is known to have that data";
 
 fn wait_sh(db: &DatabaseCluster, host: usize, script: &str) -> Result<String> {
     db.explained(wait_for(script, db.limit, || db.cluster.lab.sh_ok(Endpoint::Host(host), script).ok()))
@@ -134,6 +134,19 @@ fn postgresql_keeps_the_node_with_its_only_copy_until_the_loss_is_accepted() -> 
     start(&db, &[1])?;
     expect_wait(&db)?;
     ccs(&db, 1, "--restoredatabase db time=latest")?;
+    db.check_kept(&acknowledged)
+}
+
+#[test]
+fn postgresql_uses_the_data_of_a_node_that_returns_after_it_was_given_up() -> Result<()> {
+    let (_folder, db) = boot_with_folder(2)?;
+    let acknowledged = only_copy_is_away(&db)?;
+    wait_sh(&db, 1, "clusvcadm --accept-loss db")?;
+    start(&db, &[2])?;
+    wait_sh(&db, 1, "clustat | grep 'There is data on node2. To use it, set the database.s source attribute'")?;
+    expect_wait(&db)?;
+    ccs(&db, 1, "--expset rm:service:database source=node2")?;
+    db.healthy()?;
     db.check_kept(&acknowledged)
 }
 
