@@ -577,7 +577,9 @@ impl Replication {
                 roster.round = roster.round.max(theirs.round).saturating_add(1);
                 roster.version.forced = roster.version.forced.max(theirs.version.forced);
                 let leads = from == roster.primary && self.vacancy.is_none();
-                roster.doubtful.extend((has_parted && !leads).then_some(from));
+                // Before the first promotion, data of another lineage is kept anyway, and may be the recorded data.
+                let is_unrelated = compares_lineages && roster.term == 0 && theirs.lineage != roster.lineage;
+                roster.doubtful.extend((has_parted && !leads && !is_unrelated).then_some(from));
                 // It may have started terms without the others.
                 roster.timeline.take_if(|_| from == roster.primary);
                 self.vacancy.iter_mut().filter(|_| from == roster.primary).for_each(|vacancy| vacancy.timeline = None);
