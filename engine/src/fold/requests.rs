@@ -19,6 +19,7 @@ use crate::state::migration::can_migrate;
 use crate::state::placement::{Load, eligible_nodes, unequipped};
 use crate::state::record::{ActiveRequest, Pause, ServiceRecord};
 use crate::state::replicated::{ReplicatedState, RequestRecord, node_name};
+use crate::state::rivals;
 use crate::types::AfterStop;
 
 /// What to do with a request.
@@ -152,6 +153,11 @@ impl ReplicatedState {
             Admission::Refused(obstacle) => return refuse(obstacle.code, obstacle.text),
         }
         let handling = match command {
+            Command::Relocate { .. } | Command::Restart { .. }
+                if let Some(why) = rivals::prevents_next_start(self, conf, service) =>
+            {
+                refuse(ResultCode::Exclusive, why.sentence())
+            }
             Command::Enable { .. } if standing.has_copies => RequestDisposition::Order,
             // Without a node name, the service starts on the node where the command was entered (rhel6.md#requests).
             Command::Enable { on: None, by_domain: false, .. } => {

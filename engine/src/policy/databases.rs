@@ -17,6 +17,7 @@ use crate::state::databases::replication::JobPurpose;
 use crate::state::databases::view::DatabaseView;
 use crate::state::placement::{Load, Rank, rank};
 use crate::state::replicated::node_name;
+use crate::state::rivals;
 use crate::types::AfterStop;
 
 /// After a promotion, commits wait this long for a standby that has not connected yet.
@@ -71,6 +72,11 @@ impl ServiceView<'_> {
             if lacks_room { Some(PrimaryObstacle::NoRoom) } else { awaits_upgrade(view, owner, to, reason) }
         };
         let decided = match decided {
+            NextStep::Do(_, Reason::Standby { .. })
+                if let Some(why) = rivals::prevents_next_start(self.state, self.conf, self.name) =>
+            {
+                NextStep::Wait(Wait::Obstacle(why))
+            }
             NextStep::Do(_, reason) if awaits_standby(&reason) => NextStep::Wait(Wait::Successor),
             NextStep::Do(Decision::Stop { after: AfterStop::Relocate { to: Some(to) }, .. }, ref reason)
                 if let Some(why) = hindrance(to, reason) =>

@@ -28,6 +28,7 @@ use crate::state::fencing::losses::{LostNode, device_names};
 use crate::state::placement::{Load, eligible_nodes};
 use crate::state::record::ServiceRecord;
 use crate::state::replicated::{ReplicatedState, node_name};
+use crate::state::rivals;
 use crate::types::{Doubt, DoubtCause};
 
 impl Engine {
@@ -434,7 +435,8 @@ impl Engine {
         let database = state.database(conf, name);
         let is_driven_out = record.owner.is_some_and(|owner| state.standby.contains(&owner));
         if database.is_some() && is_driven_out && self.wants_to_move(state, record) && state.lost.is_empty() {
-            return Some(Reason::Database { why: DatabaseReason::NoCurrentCopy { commits_wait: false } });
+            let no_successor = Reason::Database { why: DatabaseReason::NoCurrentCopy { commits_wait: false } };
+            return rivals::prevents_next_start(state, conf, name).or(Some(no_successor));
         }
         if owner_lost.is_none() && !wants_start && !wants_to_move {
             return None;

@@ -3,8 +3,10 @@
 
 use model::agents::footprint::ServiceConflict;
 use model::conf::types::Conf;
+use model::feature::Feature;
 use model::ids::{NodeId, ServiceName};
 use model::rhel6_text::ServiceState;
+use model::status::Reason;
 
 use crate::state::record::ActiveRequest;
 use crate::state::removed_resources;
@@ -16,6 +18,15 @@ pub(crate) fn precedes(state: &ReplicatedState, conf: &Conf, service: &ServiceNa
     let known =
         rivals.find(|rival| runs(state, &rival.service) || (rival.is_first && may_start(state, &rival.service)));
     known.cloned().or_else(|| removed_resources::rival(&state.leftovers, conf, service))
+}
+
+/// Why a running service could not start again if it stopped. Older members stop it nevertheless.
+pub(crate) fn prevents_next_start(state: &ReplicatedState, conf: &Conf, service: &ServiceName) -> Option<Reason> {
+    let record = state.services.get(service)?;
+    if record.state != ServiceState::Started || record.owner.is_none() || !state.supports(Feature::RequestGoals) {
+        return None;
+    }
+    precedes(state, conf, service).map(|rival| Reason::ExclusiveConflict { rival: Some(rival) })
 }
 
 /// The service that is first and runs on another node: both were started by a release that did not compare them.

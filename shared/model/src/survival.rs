@@ -265,6 +265,15 @@ impl WeakPoint {
                     service = service.bare()
                 )
             }
+            (WeakPointCause::Blocked { reason: Reason::ExclusiveConflict { rival: Some(rival) } }, _)
+                if rival.anywhere =>
+            {
+                sentence!(
+                    "Disable {service}, or change the configuration so that only one service uses {resource}.",
+                    service = rival.service.bare(),
+                    resource = rival.resource
+                )
+            }
             (WeakPointCause::Blocked { reason: Reason::Excluded { why } }, _) if is_lack(why) || is_of_trial(why) => {
                 sentence!("Fix the problem that keeps that node from running the service; see: clustat --problems")
             }
@@ -313,6 +322,22 @@ mod tests {
         assert_eq!(
             two.headline().text(),
             "Some services are down, but the running services would survive any single failure"
+        );
+    }
+
+    #[test]
+    fn remedy_for_a_resource_in_use_names_the_other_service() {
+        let rival = crate::agents::footprint::ServiceConflict {
+            service: ServiceName::parse("mail"),
+            resource: crate::ids::ResourceName("ip:192.0.2.80".to_owned()),
+            anywhere: true,
+            is_first: true,
+        };
+        let mut point = result(&[("n1", &["web"])]).weak_points.remove(0);
+        point.cause = WeakPointCause::Blocked { reason: Reason::ExclusiveConflict { rival: Some(rival) } };
+        assert_eq!(
+            point.remedy().text(),
+            "Disable mail, or change the configuration so that only one service uses ip:192.0.2.80."
         );
     }
 
