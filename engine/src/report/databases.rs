@@ -32,7 +32,10 @@ impl DatabaseView<'_> {
 
     /// What a service that should run is waiting for.
     pub(super) fn waits_for(&self) -> Option<DatabaseReason> {
-        self.obstacle().filter(|_| self.is_wanted())
+        // The copies of a frozen database are only watched, so none of them is starting or stopping.
+        let awaits_copies =
+            |why: &DatabaseReason| matches!(why, DatabaseReason::Reports { .. } | DatabaseReason::OldPrimary { .. });
+        self.obstacle().filter(|why| self.is_wanted() && !(self.record.frozen && awaits_copies(why)))
     }
 
     fn primary(&self) -> Option<NodeId> {
@@ -156,8 +159,11 @@ impl DatabaseView<'_> {
             }
             (_, last) => {
                 let has_caught_up = purpose == JobPurpose::CatchUp || matches!(last, Some((JobPurpose::CatchUp, _)));
-                let has_all = replication.newest().is_some_and(|roster| roster.informants().contains(&node));
-                standby(if has_caught_up || has_all { self.predicted_end() } else { Position::default() })
+                standby(if has_caught_up || self.is_assumed_complete(node) {
+                    self.predicted_end()
+                } else {
+                    Position::default()
+                })
             }
         };
         let term = replication.term();
@@ -166,6 +172,14 @@ impl DatabaseView<'_> {
         let report =
             CopyReport { term, conf_version, purpose, observation: Observation { figures, ..condition.into() } };
         (before != Some(&report)).then_some(DatabaseMessage::Copy(report))
+    }
+
+    /// A guarantor that is behind catches up with another one. It cannot do so with a copy that is being removed.
+    fn is_assumed_complete(&self, node: NodeId) -> bool {
+        let Some(roster) = self.replication.newest() else { return false };
+        let is_removed = |other: &NodeId| *other != roster.primary && !self.is_copy_node(*other);
+        let may_stay_behind = roster.is_synchronous && !is_removed(&node) && roster.guarantors.iter().any(is_removed);
+        node == roster.primary || (roster.guarantors.contains(&node) && !may_stay_behind)
     }
 
     /// Stands for the end of the log.

@@ -18,7 +18,11 @@ pub fn is_down(status: &ServiceStatus) -> bool {
         _ if status.cut_off_owner().is_some() => false,
         ServiceState::Failed | ServiceState::Recoverable => true,
         ServiceState::Stopped => {
-            let blocked = |reason: &Reason| !matches!(reason, Reason::Locked | Reason::Frozen);
+            let blocked = |reason: &Reason| match reason {
+                Reason::Locked => false,
+                Reason::Frozen => !is_planned(&status.reason),
+                _ => true,
+            };
             status.failure.is_some() || status.waits_for.as_ref().is_some_and(blocked)
         }
         ServiceState::Disabled => {

@@ -45,6 +45,19 @@ fn device_finding(node: &str) -> (Finding, Time) {
 }
 
 #[test]
+fn frozen_service_is_down_unless_an_operator_has_stopped_it() {
+    let problems = |reason: Value| {
+        let stopped = json!({ "state": "stopped", "frozen": true, "owner": null, "reason": reason,
+                              "waits_for": { "code": "frozen" } });
+        evaluate(&status(|all| set(&mut all["services"][0], &stopped)), &[], &Records::default())
+    };
+    let lost = problems(json!({ "code": "owner-fenced", "node": "node2" }));
+    assert_eq!(summaries(&lost), [(Severity::Error, "db is down: it is frozen (to unfreeze: clusvcadm -U)")]);
+    let stopped = problems(json!({ "code": "requested", "verb": "stop", "origin": "anna" }));
+    assert_eq!(summaries(&stopped), []);
+}
+
+#[test]
 fn failed_stop_advises_a_second_disable_unless_other_copies_run() {
     let reason = json!({ "code": "requested", "verb": "disable", "origin": "anna" });
     for (state, copies) in [("disabled", false), ("started", true)] {

@@ -117,6 +117,9 @@ impl Sim {
                     "database in term {}, {:?}: {copies}{offer}{empty}",
                     database.term, database.protection
                 ));
+                // Otherwise the line of the service has this reason.
+                let own_wait = database.waits_for.as_ref().filter(|_| service.frozen);
+                lines.extend(own_wait.map(|why| format!("the frozen database waits: {}", why.sentence().text())));
             }
             lines.extend(service.next_attempt.map(|at| format!("next attempt at {:.1}", crate::random::seconds(at.0))));
         }
