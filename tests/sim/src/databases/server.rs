@@ -299,6 +299,8 @@ impl Model {
                 let mut entries = self.server(id).entries().to_vec();
                 entries.retain(|_| is_own || job.first_data != FirstData::Empty);
                 self.server(id).data = DiskContents::Log { lineage: job.lineage, entries };
+                // The drivers remove that mark when they begin a lineage with the data.
+                self.server(id).is_stray &= is_own;
                 self.run_standby(id, job, (None, Repair::Never, false), around);
             }
             Role::Standby { source, repair, may_restart } => {
