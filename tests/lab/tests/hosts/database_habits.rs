@@ -111,6 +111,43 @@ fn postgresql_does_not_start_empty_beside_a_copy_without_a_roster() -> Result<()
     db.check_kept(&acknowledged)
 }
 
+/// node2 is promoted by hand. Then node1 loses its data, and both nodes lose their rosters.
+fn stray_copy_is_the_last_one(dialect: Dialect, port: u16, promote: &str) -> Result<()> {
+    let db = boot(dialect, 2)?;
+    ensure!(db.healthy()? == 1, "node1 is not the source");
+    let writer = db.writer()?;
+    wait_commits(&db, &writer, 20)?;
+    let acknowledged = writer.finish()?;
+    db.wait_answer(2, "select count(*) from numbers;", &acknowledged.len().to_string())?;
+    let rule = format!("ipproto tcp dport {port} prohibit");
+    db.sh(2, &format!("ip rule add {rule}"))?;
+    db.local(2, promote)?;
+    wait_problem(&db, 1, "on node2 was promoted or changed outside of the cluster", true)?;
+    db.sh(1, "clusvcadm -d db")?;
+    for (host, data) in [(1, dialect.folder), (2, "")] {
+        db.sh(host, &format!("systemctl stop rgmanager && rm -r /var/lib/cluster/databases {data}"))?;
+    }
+    db.sh(2, &format!("ip rule del {rule}"))?;
+    [1, 2].into_iter().try_for_each(|host| db.sh(host, "systemctl start rgmanager").map(drop))?;
+    db.cluster.wait_members(1, &[1, 2], db.limit)?;
+    db.sh(1, "! clusvcadm -e db")?;
+    wait_problem(&db, 1, "clusvcadm --accept-loss db", true)?;
+    db.sh(1, "clusvcadm --accept-loss db")?;
+    db.healthy()?;
+    db.check_kept(&acknowledged)
+}
+
+#[test]
+fn postgresql_continues_with_a_stray_copy_after_the_loss_of_its_rosters() -> Result<()> {
+    stray_copy_is_the_last_one(POSTGRESQL, 5432, "select pg_promote(false);")
+}
+
+#[test]
+fn mariadb_continues_with_a_stray_copy_after_the_loss_of_its_rosters() -> Result<()> {
+    let promote = "stop slave; reset slave all; set global read_only = 0; create table by_hand (n int);";
+    stray_copy_is_the_last_one(MARIADB, 3306, promote)
+}
+
 #[test]
 fn mariadb_standby_that_is_written_to_is_set_aside() -> Result<()> {
     let db = boot(MARIADB, 3)?;
@@ -356,9 +393,10 @@ fn mariadb_standby_that_keeps_diverging_is_not_copied_in_a_loop() -> Result<()> 
     let standby = 3 - primary;
     query(&db.cluster.lab, &MARIADB, MARIADB.create)?;
     for round in 1..=3 {
-        db.healthy()?;
+        // The standby may look healthy again before its rebuild. Only the rebuild removes its negative number.
         db.wait_answer(standby, "select count(*) from numbers;", &(round - 1).to_string())?;
-        db.local(standby, &format!("set sql_log_bin = 0; insert into numbers values ({round});"))?;
+        db.healthy()?;
+        db.local(standby, &format!("set sql_log_bin = 0; insert into numbers values ({round}), (-1);"))?;
         db.local(primary, &format!("insert into numbers values ({round});"))?;
         db.wait(primary, "the standby to fail", |status| (!status.copies[standby - 1].is_guarantor).then_some(()))?;
     }
