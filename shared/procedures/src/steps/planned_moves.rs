@@ -15,7 +15,7 @@ use model::placement::why::Assumption;
 use model::rhel6_text::{ServiceState, shell_word};
 use model::sentence;
 use model::sentence::Text;
-use model::status::{ClientCheckState, ClientCheckStatus, ClusterStatus, Command, ServiceStatus};
+use model::status::{ClientCheckState, ClientCheckStatus, ClusterStatus, Command, Reason, ServiceStatus};
 use serde::{Deserialize, Serialize};
 
 use crate::runner::claims::STEADY;
@@ -28,7 +28,8 @@ use crate::runner::task::NoteKey;
 pub(crate) const MOVE_WAIT: Duration = Duration::from_secs(600);
 /// A server can open its port, and crash when it loads its application.
 pub(crate) const CALM_MS: u64 = 5_000;
-/// How long a service has for its client checks after its start, unless their `recover_after` is longer.
+/// How long a service has to find a node, and for its client checks after its start, unless their `recover_after` is
+/// longer.
 const PATIENCE_MS: u64 = 30_000;
 /// The agents, units and init scripts whose package updates convert no data. Compose keeps its images.
 const KEEP_FORMAT: &[&str] = &[
@@ -76,10 +77,11 @@ impl ServiceBaseline {
     fn lack(&self, service: &ServiceStatus) -> Option<Text> {
         let name = service.name.bare();
         let Some(node) = service.owner.as_ref().filter(|_| runs(service)) else {
-            return Some(Text::from(match &service.failure {
-                Some(failure) if !is_moving(service) => {
+            return Some(Text::from(match (&service.failure, obstacle(service)) {
+                (Some(failure), _) if !is_moving(service) => {
                     sentence!("{name} did not start: {cause}", name, cause = failure.with_node())
                 }
+                (_, Some(why)) => sentence!("{name} did not start: {cause}", name, cause = why.sentence()),
                 _ => sentence!("{service} is starting or stopping", service = name),
             }));
         };
@@ -138,6 +140,11 @@ fn runs(service: &ServiceStatus) -> bool {
     matches!(service.state, ServiceState::Started | ServiceState::Checking)
 }
 
+/// Why the engine does not start a service that it has stopped.
+fn obstacle(service: &ServiceStatus) -> Option<&Reason> {
+    service.waits_for.as_ref().filter(|_| service.state == ServiceState::Stopped)
+}
+
 /// Waiting does not help a service that failed to stop, or failed to start on every node.
 pub(crate) fn has_given_up(service: &ServiceStatus) -> bool {
     service.state == ServiceState::Failed || service.next_attempt.is_some()
@@ -179,6 +186,8 @@ pub(crate) struct OutageTimer {
     failures: BTreeMap<ServiceName, Text>,
     /// Since when all services are served.
     calm_since: Option<Time>,
+    /// Since when a service has an obstacle, while no other one is on its way.
+    blocked_since: Option<Time>,
 }
 
 impl OutageTimer {
@@ -197,6 +206,11 @@ impl OutageTimer {
             return Ok(None);
         }
         let is_on_its_way = served.services(view).any(|(other, _)| is_moving(other) && other.restarts == 0);
+        let blocked = served.services(view).find(|(service, _)| obstacle(service).is_some() && !is_on_its_way);
+        self.blocked_since = blocked.and(self.blocked_since.or(Some(now)));
+        if self.blocked_since.is_some_and(|since| now.since_ms(since) >= PATIENCE_MS) {
+            return Ok(blocked.and_then(|(service, before)| before.lack(service)));
+        }
         for (service, before) in served.services(view) {
             let lack = before.lack(service);
             let end = self.ends.get(&service.name);

@@ -82,6 +82,17 @@ fn service_returns_wherever_the_task_was_killed() {
 }
 
 #[test]
+fn service_returns_soon_if_no_other_node_takes_it() {
+    let fake = cluster("nginx", |_, _| true);
+    fake.world().loses_successor = true;
+    let begun = fake.world().now;
+    let said = failure(&fake, &Job::new(&fake, "task", update(&["n1"])));
+    assert!(said.starts_with("web did not start: no node can run it. The services were moved back"), "{said}");
+    assert_eq!(place(&fake), ("n1".into(), false));
+    assert!(fake.world().now < begun + 45_000);
+}
+
+#[test]
 fn check_that_failed_before_the_move_is_not_required() {
     let (fake, [_, fence_test, ..]) = (cluster("nginx", |_, _| false), moving_plans());
     assert!(carry_through(&fake, &Job::new(&fake, "task", fence_test)));

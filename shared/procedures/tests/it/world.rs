@@ -110,6 +110,10 @@ pub(crate) struct World {
     pub(crate) colleague: Option<fn(&World) -> bool>,
     /// Gives each service a client check, and says whether it passes on a node.
     pub(crate) serves: Option<fn(&World, &str) -> bool>,
+    /// Against the prediction, no node takes the services of a node in standby.
+    pub(crate) loses_successor: bool,
+    /// The services that wait for that reason.
+    stranded: Vec<ServiceName>,
     last_owners: BTreeMap<ServiceName, NodeName>,
     disabled: Vec<ServiceName>,
     pub(crate) now: u64,
@@ -166,6 +170,8 @@ impl World {
             more_storage: |_, _| {},
             colleague: None,
             serves: None,
+            loses_successor: false,
+            stranded: Vec::new(),
             last_owners: BTreeMap::new(),
             disabled: Vec::new(),
             now: 1_800_000_000_000,
@@ -250,11 +256,13 @@ impl World {
             });
             let services = self.conf.services.iter().map(|service| {
                 let owner = self.owners.get(&service.name);
-                let idle = if self.can_accept_loss() && service.database.is_some() { "stopped" } else { "disabled" };
+                let waits_for = self.stranded.contains(&service.name).then_some(Reason::NoNodeAllowed);
+                let waits = waits_for.is_some() || (self.can_accept_loss() && service.database.is_some());
+                let idle = if waits { "stopped" } else { "disabled" };
                 json!({
                     "name": service.name, "state": if owner.is_some() { "started" } else { idle }, "owner": owner,
                     "frozen": false, "partial": false, "restarts": 0, "reason": Reason::New, "resources": applications::resources(self, service),
-                    "last_owner": self.last_owners.get(&service.name),
+                    "last_owner": self.last_owners.get(&service.name), "waits_for": waits_for,
                     "database": self.database(service), "checks": Vec::from_iter(self.check(owner)),
                 })
             });
@@ -332,10 +340,13 @@ impl World {
         match command {
             Command::Standby { node } => {
                 self.node(node.as_str()).standby = true;
+                let stranded = self.owners.extract_if(.., |_, owner| self.loses_successor && *owner == node);
+                self.stranded.extend(stranded.map(|(service, _)| service));
                 self.vacate(&node);
             }
             Command::Unstandby { node } => {
                 self.node(node.as_str()).standby = false;
+                self.owners.extend(self.stranded.drain(..).map(|service| (service, node.clone())));
                 if self.nodes[&node].is_preferred {
                     self.owners.values_mut().for_each(|owner| owner.clone_from(&node));
                 }
