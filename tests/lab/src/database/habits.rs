@@ -58,7 +58,8 @@ impl DatabaseCluster {
     pub fn empty_folder(&self, host: usize) -> Result<()> {
         let folder = self.dialect.folder;
         // The server may create files meanwhile.
-        self.sh(host, &format!("find {folder}/ -mindepth 1 -delete || find {folder}/ -mindepth 1 -delete")).map(drop)
+        let delete = format!("find {folder}/ -mindepth 1 -delete && test -z \"$(ls -A {folder})\"");
+        self.sh(host, &format!("for attempt in 1 2 3 4 5; do {delete} && exit; done; exit 1")).map(drop)
     }
 
     /// PostgreSQL: opens a transaction with 100 subtransactions on the primary, and makes every copy start from there.
