@@ -118,7 +118,8 @@ fn stray_copy_is_the_last_one(dialect: Dialect, port: u16, promote: &str) -> Res
     let writer = db.writer()?;
     wait_commits(&db, &writer, 20)?;
     let acknowledged = writer.finish()?;
-    db.wait_answer(2, "select count(*) from numbers;", &acknowledged.len().to_string())?;
+    let count = "select count(*) from numbers;";
+    db.wait_answer(2, count, &db.local(1, count)?)?;
     let rule = format!("ipproto tcp dport {port} prohibit");
     db.sh(2, &format!("ip rule add {rule}"))?;
     db.local(2, promote)?;
