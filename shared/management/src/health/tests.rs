@@ -52,7 +52,8 @@ fn frozen_service_is_down_unless_an_operator_has_stopped_it() {
         evaluate(&status(|all| set(&mut all["services"][0], &stopped)), &[], &Records::default())
     };
     let lost = problems(json!({ "code": "owner-fenced", "node": "node2" }));
-    assert_eq!(summaries(&lost), [(Severity::Error, "db is down: it is frozen (to unfreeze: clusvcadm -U)")]);
+    assert_eq!(summaries(&lost), [(Severity::Error, "db is down")]);
+    assert_eq!(lost.problems[0].cause.as_deref(), Some("it is frozen (to unfreeze: clusvcadm -U)"));
     let stopped = problems(json!({ "code": "requested", "verb": "stop", "origin": "anna" }));
     assert_eq!(summaries(&stopped), []);
 }

@@ -87,7 +87,8 @@ fn service_returns_soon_if_no_other_node_takes_it() {
     fake.world().loses_successor = true;
     let begun = fake.world().now;
     let said = failure(&fake, &Job::new(&fake, "task", update(&["n1"])));
-    assert!(said.starts_with("web did not start: no node can run it. The services were moved back"), "{said}");
+    assert!(said.starts_with("web did not start: every node is offline, in standby"), "{said}");
+    assert!(said.contains("The services were moved back and serve clients again"), "{said}");
     assert_eq!(place(&fake), ("n1".into(), false));
     assert!(fake.world().now < begun + 45_000);
 }
