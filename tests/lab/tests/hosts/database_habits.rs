@@ -61,6 +61,8 @@ fn stray_copy_loses_nothing(
     db.sh(stray, &format!("test -f {folder}.stray/rgmanager.mark && rm -r {folder}.stray"))?;
     wait_problem(db, good, "outside of the cluster", false)?;
 
+    // A new MariaDB standby reconnects to confirm commits. It would then create relay logs in the emptied folder.
+    wait_commits(db, writer, 200)?;
     db.empty_folder(stray)?;
     let has_copy = || lab.sh_ok(Endpoint::Host(stray), &format!("test -f {folder}/rgmanager.mark")).ok();
     db.explained(wait_for("a new copy", db.limit, has_copy))?;
