@@ -55,7 +55,7 @@ fn frozen_service_is_down_unless_an_operator_has_stopped_it() {
     assert_eq!(summaries(&lost), [(Severity::Error, "db is down")]);
     assert_eq!(lost.problems[0].cause.as_deref(), Some("it is frozen (to unfreeze: clusvcadm -U)"));
     let stopped = problems(json!({ "code": "requested", "verb": "stop", "origin": "anna" }));
-    assert_eq!(summaries(&stopped), []);
+    assert_eq!(summaries(&stopped), [(Severity::Warning, "db is enabled but not available")]);
 }
 
 #[test]
