@@ -110,7 +110,7 @@ fn advice_without_data(name: &str, database: &DatabaseStatus) -> Sentence {
             nodes = super::problem::list(&other)
         )
         .with_command(
-            sentence!("To use the data even if it is not, also run:"),
+            sentence!("If it is different data and you still want to use it, run:"),
             format!("clusvcadm --accept-loss {name}"),
         )
     } else if offline.is_empty() && database.term == 0 && database.kind == DatabaseKind::Postgresql {

@@ -28,8 +28,8 @@ use crate::runner::task::NoteKey;
 pub(crate) const MOVE_WAIT: Duration = Duration::from_secs(600);
 /// A server can open its port, and crash when it loads its application.
 pub(crate) const CALM_MS: u64 = 5_000;
-/// How long a service has to find a node, and for its client checks after its start, unless their `recover_after` is
-/// longer.
+/// How long a service may wait for a node. It has the same time for its client checks after its start, unless their
+/// `recover_after` is longer.
 const PATIENCE_MS: u64 = 30_000;
 /// The agents, units and init scripts whose package updates convert no data. Compose keeps its images.
 const KEEP_FORMAT: &[&str] = &[
