@@ -52,6 +52,9 @@ struct ChangeBody {
     /// CHAP password of the target.
     #[serde(default)]
     password: Option<String>,
+    /// Continue although the checks warn of a loss of data. Without it, the refusal lists the warnings.
+    #[serde(default)]
+    accept: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -92,12 +95,14 @@ async fn change(
     cluster: Cluster,
     Body(body): Body<ChangeBody>,
 ) -> ApiResult<(StatusCode, Json<TaskBody>)> {
-    match app.begin_storage(&who, &cluster, body.plan, body.password, Warnings::Accept).await? {
+    let warnings = if body.accept { Warnings::Accept } else { Warnings::AskAboutLosses };
+    match app.begin_storage(&who, &cluster, body.plan, body.password, warnings).await? {
         PlanOutcome::Task(task, warnings) => Ok((StatusCode::ACCEPTED, Json(TaskBody { task, warnings }))),
         PlanOutcome::Refused(findings) | PlanOutcome::Warned(findings) => {
             let told = findings.iter().map(|finding| {
                 let node = finding.node.as_ref().map_or("plan", |node| node.as_str());
-                FieldError::new(node, format!("{}. {}", finding.text, finding.remedy))
+                let field = if finding.loss.is_some() { "accept" } else { node };
+                FieldError::new(field, format!("{}. {}", finding.text, finding.remedy))
             });
             Err(AppError::Invalid { fields: told.collect() }.into())
         }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use management::setup::review::Finding;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -30,6 +31,14 @@ pub(super) fn extend<T: Serialize>(name: &'static str, items: impl IntoIterator<
 /// The findings about a cluster.conf, in the form of those of a review.
 pub(super) fn findings<'a>(all: impl IntoIterator<Item = &'a model::conf::Finding>) {
     extend("findings", all.into_iter().map(|one| finding(one.severity, one.text.as_str(), one.hint.as_str())));
+}
+
+pub(super) fn of_review(one: &Finding) -> Value {
+    let mut object = finding(one.severity, one.text.as_str(), one.remedy.as_str());
+    if let Some(loss) = one.loss {
+        object["loss"] = loss.word().into();
+    }
+    object
 }
 
 pub(super) fn finding(severity: impl Serialize, text: &str, remedy: &str) -> Value {

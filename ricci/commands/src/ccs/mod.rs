@@ -7,6 +7,7 @@
 pub mod command_line;
 mod conf;
 mod connection;
+mod consent;
 mod fault;
 mod hosts;
 mod json;

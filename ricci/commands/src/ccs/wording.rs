@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use imports::take_over::Row;
 use management::health::checks::Severity;
-use management::setup::review::Review;
+use management::setup::review::{Finding, Review};
 use management::wire::servers::{Account, Server};
 use model::conf::changes::diff;
 use model::conf::load_view;
@@ -16,9 +16,10 @@ use procedures::databases::{add, restore};
 use procedures::drills::{self, DrillClients, DrillEffect, DrillReport, DrillService};
 use procedures::{Failure, NoteKey, Plan, SavedTask, StepRecord, folders, templates};
 
+use super::command_line::options::Options;
 use super::connection::remote::describe;
 use super::fault::{CcsError, warn};
-use super::json;
+use super::{consent, json};
 use crate::cluster::conf_file::render_findings;
 use crate::terminal::console::print;
 
@@ -140,21 +141,18 @@ impl From<Failure> for CcsError {
     }
 }
 
-/// Prints the warnings of a review; fails with its errors. Each finding is its severity, its text and its remedy.
-pub(super) fn findings<'a>(all: impl Iterator<Item = (Severity, &'a Text, &'a Text)>) -> Result<(), CcsError> {
-    let mut errors = Vec::new();
-    let all = Vec::from_iter(all);
-    json::extend(
-        "findings",
-        all.iter().map(|(severity, text, remedy)| json::finding(severity, text.as_str(), remedy.as_str())),
-    );
-    for (severity, text, remedy) in all {
-        match severity {
-            Severity::Error => errors.push(format!("{text}. {remedy}")),
-            _ => warn(format!("{text}. {remedy}")),
-        }
+/// Prints the warnings of a review. Fails with its errors, to which it adds the line `advice`, and with the losses that
+/// are not accepted.
+pub(super) fn findings(options: &Options, all: &[Finding], advice: Option<&str>) -> Result<(), CcsError> {
+    json::extend("findings", all.iter().map(json::of_review));
+    let line = |finding: &Finding| format!("{}. {}", finding.text, finding.remedy);
+    let (errors, warnings): (Vec<&Finding>, Vec<&Finding>) = all.iter().partition(|it| it.severity == Severity::Error);
+    warnings.iter().filter(|it| it.loss.is_none() || !errors.is_empty()).for_each(|it| warn(line(it)));
+    if errors.is_empty() {
+        return consent::require(options, all);
     }
-    if errors.is_empty() { Ok(()) } else { Err(CcsError::new(errors.join("\n"))) }
+    let lines = errors.into_iter().map(line).chain(advice.map(str::to_owned));
+    Err(CcsError::new(Vec::from_iter(lines).join("\n")))
 }
 
 pub(super) fn changes(changes: &[Text]) -> String {
@@ -233,16 +231,11 @@ pub(super) fn list<'a>(nodes: impl IntoIterator<Item = &'a NodeName>) -> String 
     if names.is_empty() { "-".to_owned() } else { Vec::from_iter(names).join(",") }
 }
 
-/// Prints the warnings and the changes; fails with the errors.
-pub(super) fn announce(review: &Review) -> Result<(), CcsError> {
-    let all = review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy));
-    findings(all).map_err(|fault| match review.other_data.as_slice() {
-        [] => fault,
-        nodes => {
-            let names = nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(",");
-            CcsError::new(format!("{}\nThe option is: replace={names}", fault.text))
-        }
-    })?;
+/// Prints the warnings and the changes. Fails as `findings` does.
+pub(super) fn announce(options: &Options, review: &Review) -> Result<(), CcsError> {
+    let names = review.other_data.iter().map(NodeName::as_str).collect::<Vec<_>>().join(",");
+    let advice = (!names.is_empty()).then(|| format!("The option is: replace={names}"));
+    findings(options, &review.findings, advice.as_deref())?;
     print(&changes(&review.changes));
     Ok(())
 }

@@ -137,6 +137,8 @@ fn mistyped_words_get_a_suggestion_before_any_node_is_contacted() {
         ("-h 127.0.0.1:1 --adddatabase db adress=192.0.2.1", "address="),
         ("-h 127.0.0.1:1 --testrestore db tiem=1m", "time="),
         ("-h 127.0.0.1:1 --addvolume disk mountpiont=/a", "mountpoint="),
+        ("-h 127.0.0.1:1 --addfolder web accept=local-data,hiden-files", "hidden-files"),
+        ("-h 127.0.0.1:1 --growfolder web 1G Accept=locl-data", "local-data"),
     ] {
         let ran = typed(&format!("ccs {words}"));
         assert!(ran.code == 2 && ran.err.contains(&format!("; did you mean {meant}?")), "{words}: {ran:?}");

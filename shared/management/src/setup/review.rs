@@ -12,6 +12,55 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::severity::Severity;
 
+macro_rules! losses {
+    ($($(#[doc = $about:literal])+ $name:ident = $word:literal,)+) => {
+        /// What a change gives up. `ccs` needs the word in `accept=`, the API needs `"accept": true`, and the console
+        /// asks.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+        pub enum Loss {
+            $($(#[doc = $about])+ #[serde(rename = $word)] $name,)+
+        }
+
+        impl Loss {
+            pub const ALL: &[Self] = &[$(Self::$name),+];
+
+            pub fn word(self) -> &'static str {
+                match self {
+                    $(Self::$name => $word,)+
+                }
+            }
+        }
+    };
+}
+
+// In alphabetical order. Each word has a row in docs/guides/command-line.md.
+losses! {
+    /// What a container has written outside of its named volumes is deleted.
+    ContainerFiles = "container-files",
+    /// A node that could not be checked may run the server, or have the disk mounted.
+    DoubleUse = "double-use",
+    /// A deployment or a container can read or delete the volumes.
+    ExposedVolumes = "exposed-volumes",
+    /// Existing files are set aside, or covered by a file system.
+    HiddenFiles = "hidden-files",
+    /// A failover can lose the last writes.
+    LastWrites = "last-writes",
+    /// Data stays on each node, and does not move with the service.
+    LocalData = "local-data",
+    /// Files that the source node lacks are removed from the other nodes.
+    RemovedFiles = "removed-files",
+    /// Units run on nodes that do not own the service.
+    StrayUnits = "stray-units",
+    /// After a reboot, the name of the device can belong to another disk.
+    WrongDisk = "wrong-disk",
+}
+
+impl Loss {
+    pub fn parse(word: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|loss| loss.word() == word)
+    }
+}
+
 /// Something that is wrong. An error keeps the plan from being carried out; the console asks about a warning.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "StorageFinding")]
@@ -21,6 +70,9 @@ pub struct Finding {
     pub severity: Severity,
     pub text: Text,
     pub remedy: Text,
+    /// For a warning that data is lost, hidden, doubled or leaked: the change is refused until that is accepted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<Loss>,
 }
 
 /// The result of the checks.
@@ -41,6 +93,11 @@ impl Review {
     }
 }
 
+/// Whether the change needs consent.
+pub fn has_losses(findings: &[Finding]) -> bool {
+    findings.iter().any(|finding| finding.loss.is_some())
+}
+
 /// A review with its errors first.
 pub(crate) fn sorted(mut findings: Vec<Finding>, changes: Vec<Sentence>) -> Review {
     findings.sort_by_key(|finding| finding.severity != Severity::Error);
@@ -49,11 +106,17 @@ pub(crate) fn sorted(mut findings: Vec<Finding>, changes: Vec<Sentence>) -> Revi
 }
 
 pub fn error(text: Sentence, remedy: Sentence) -> Finding {
-    Finding { node: None, severity: Severity::Error, text: text.into(), remedy: remedy.into() }
+    Finding { node: None, severity: Severity::Error, text: text.into(), remedy: remedy.into(), loss: None }
 }
 
 pub fn warning(text: Sentence, remedy: Sentence) -> Finding {
     Finding { severity: Severity::Warning, ..error(text, remedy) }
+}
+
+/// A warning that needs consent. Use it only where the change cannot do the right thing instead, and the administrator
+/// has typed no option that already says so.
+pub fn loss(kind: Loss, text: Sentence, remedy: Sentence) -> Finding {
+    Finding { loss: Some(kind), ..warning(text, remedy) }
 }
 
 /// The error for a node that has not reported its facts.

@@ -32,6 +32,8 @@ pub enum PlanOutcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Warnings {
     Ask,
+    /// The others do not keep the plan from beginning.
+    AskAboutLosses,
     Accept,
 }
 
@@ -45,6 +47,7 @@ fn password_needed(user: &str) -> Finding {
              empty instead."
         )
         .into(),
+        loss: None,
     }
 }
 
@@ -89,7 +92,12 @@ impl App {
         }
         let (findings, storage) = Box::pin(Storage::plan(&self.reach(cluster), &plan)).await?;
         let Some(storage) = storage else { return Ok(PlanOutcome::Refused(findings)) };
-        if !findings.is_empty() && warnings == Warnings::Ask {
+        let needs_consent = match warnings {
+            Warnings::Ask => !findings.is_empty(),
+            Warnings::AskAboutLosses => management::setup::review::has_losses(&findings),
+            Warnings::Accept => false,
+        };
+        if needs_consent {
             return Ok(PlanOutcome::Warned(findings));
         }
         let told = serde_json::to_string(&plan).unwrap_or_default();

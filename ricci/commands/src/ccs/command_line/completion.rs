@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use management::setup::platforms::PLATFORMS;
+use management::setup::review::Loss;
 use model::agents::mapping;
 
 use super::definition::find;
@@ -61,6 +62,7 @@ fn values(placeholder: &str) -> Vec<String> {
         "DOMAIN" => live(ClusterNameKind::Domains),
         "TYPE" => mapping::kinds().iter().map(|kind| kind.name.to_owned()).collect(),
         "TASK" => StateFolder::open().map(|home| home.task_ids()).unwrap_or_default(),
+        "LOSS" => Loss::ALL.iter().map(|loss| loss.word().to_owned()).collect(),
         "AGENT" => fence_agents(),
         words if words.contains('|') => words.split('|').map(str::to_owned).collect(),
         _ => Vec::new(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use management::setup::review::Loss;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -28,6 +29,8 @@ pub(in crate::ccs) struct Options {
     pub(in crate::ccs) defer: bool,
     /// Only show what a change would do.
     pub(in crate::ccs) dry_run: bool,
+    /// `accept=`.
+    pub(in crate::ccs) accepted: BTreeSet<Loss>,
     /// `-o json`.
     pub(in crate::ccs) json: bool,
     pub(in crate::ccs) nodeid: Option<u32>,
@@ -126,7 +129,7 @@ mod tests {
 
     fn assert_takes_all_keys<T: DeserializeOwned + std::fmt::Debug>(command: &str, initial: Value) {
         let option = TOPICS.iter().flat_map(|topic| topic.options).find(|it| it.long == Some(command)).unwrap();
-        let names = Vec::from_iter(keys::keys_of(option, &[]).into_iter().map(|key| key.name));
+        let names = Vec::from_iter(keys::keys_of(option, &[]).into_iter().map(|key| key.name).filter(|name| *name != "accept"));
         let words = Vec::from_iter(names.iter().map(|name| format!("{name}=<{name}>")));
         let input: T = procedure_input(&words, initial).unwrap_or_else(|error| panic!("{command}: {}", error.text));
         assert!(!names.is_empty());

@@ -4,6 +4,7 @@ use super::definition::{DEFINITION, find};
 use super::options::Options;
 use super::{addresses, completion, help, keys};
 use crate::ccs::fault::CcsError;
+use crate::ccs::{consent, plans};
 use crate::command_line::getopt::{Getopt, Item};
 use crate::command_line::similar_names::suggestion;
 
@@ -37,6 +38,10 @@ pub(in crate::ccs) fn parse(options: &mut Options, arguments: Vec<String>) -> Re
         return Err(CcsError::usage("--dry-run cannot be used with --defer, --activate or --sync"));
     }
     if let Some(command) = options.command.and_then(find) {
+        let lists_key = keys::keys_of(command, &[]).iter().any(|key| key.name == consent::ACCEPT);
+        if lists_key || options.command.is_some_and(plans::commands::has_dry_run) {
+            options.accepted = consent::take_accepted(&mut options.words, usize::from(command.value.is_some()))?;
+        }
         keys::check(command, &mut options.words)?;
         return addresses::convert_arguments(options).map(|()| CliAction::Run);
     }

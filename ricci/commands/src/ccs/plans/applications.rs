@@ -20,15 +20,13 @@ use crate::ccs::connection::remote::{NodeConnection, block_on};
 use crate::ccs::fault::CcsError;
 use crate::ccs::tasks::run::{self, outside_directory, start};
 use crate::ccs::wording;
-use crate::terminal::console::print;
 
 fn carry_out(
     options: &Options,
     nodes: &Nodes,
     (review, plan): (Review, Option<impl Into<Plan>>),
 ) -> Result<String, CcsError> {
-    wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy)))?;
-    print(&wording::changes(&review.changes));
+    wording::announce(options, &review)?;
     match plan {
         Some(plan) => outside_directory(|| start(options, nodes, plan, None)),
         None => Ok("Nothing was changed.\n".to_owned()),
@@ -46,7 +44,7 @@ fn nodes(options: &Options, host: NodeConnection) -> Result<Nodes, CcsError> {
 
 pub(super) fn add_folder(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let entries: NewFolder = procedure_input(rest, json!({ "name": name, "accept": true }))?;
+    let entries: NewFolder = procedure_input(rest, json!({ "name": name }))?;
     require(&[("mountpoint", &entries.mountpoint), ("size", &entries.size)])?;
     let nodes = nodes(options, host)?;
     carry_out(options, &nodes, block_on(AddFolder::plan(&nodes, &entries))?)
@@ -75,7 +73,7 @@ pub(super) fn remove_folder(options: &Options, host: NodeConnection, words: &[St
 
 pub(in crate::ccs) fn add(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let entries: NewApplication = procedure_input(rest, json!({ "name": name, "accept": true }))?;
+    let entries: NewApplication = procedure_input(rest, json!({ "name": name }))?;
     require(&[("directory", &entries.directory)])?;
     let nodes = nodes(options, host)?;
     if model::conf::load_view(&block_on(nodes.conf())?).is_none_or(|conf| entries.joined(&conf).is_none()) {

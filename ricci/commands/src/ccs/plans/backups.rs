@@ -93,7 +93,7 @@ pub(in crate::ccs) fn set(options: &Options, host: NodeConnection, words: &[Stri
     let entries = entries("setbackup", rest)?;
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, plan) = block_on(BackUp::plan(&nodes, &ServiceName::parse(name), &entries))?;
-    announce(&review)?;
+    announce(options, &review)?;
     match plan {
         Some(plan) => start(options, &nodes, plan, entries.secrets()),
         None => Ok("Nothing was changed.\n".to_owned()),
@@ -136,7 +136,7 @@ pub(in crate::ccs) fn start_restore(
     if !review.periods.is_empty() {
         print(&format!("Can be restored: {}\n", state_text::periods(&review.periods)));
     }
-    announce(&review.review)?;
+    announce(options, &review.review)?;
     match plan {
         Some(plan) => start(options, nodes, plan, entries.backup.secrets()),
         None => Ok("Nothing was changed.\n".to_owned()),

@@ -117,13 +117,13 @@ fn destroy(options: &Options, host: NodeConnection, words: &[String]) -> Result<
 
 fn add_database(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let entries: NewDatabase = procedure_input(rest, json!({ "name": name, "type": "", "accept": true }))?;
+    let entries: NewDatabase = procedure_input(rest, json!({ "name": name, "type": "" }))?;
     if entries.kind.is_empty() {
         return Err(CcsError::usage("type= is missing"));
     }
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, database) = block_on(AddDatabase::plan(&nodes, &entries))?;
-    announce(&review)?;
+    announce(options, &review)?;
     let database = database.ok_or_else(|| CcsError::new("no node can hold the database"))?;
     refuse_used_addresses(options, &nodes, |_| Ok(database.creation.edits.clone()))?;
     start(options, &nodes, database, None)
@@ -134,7 +134,7 @@ fn add_copy(options: &Options, host: NodeConnection, words: &[String]) -> Result
     let [replace] = take("addcopy", rest, ["replace"])?.map(Option::unwrap_or_default);
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, copy) = block_on(AddCopy::plan(&nodes, &ServiceName::parse(name), node, &replace))?;
-    announce(&review)?;
+    announce(options, &review)?;
     start(options, &nodes, copy.ok_or_else(|| CcsError::new("the node cannot hold a replica"))?, None)
 }
 
@@ -183,12 +183,7 @@ fn add_from_template(options: &Options, host: NodeConnection, words: &[String]) 
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let review = block_on(async { templates::review(&nodes, &wanted, &nodes.conf().await?).await })?;
     review.details().iter().for_each(|(label, value)| print(&format!("{label}: {value}\n")));
-    wording::findings(review.findings.iter().map(|it| (it.severity, &it.text, &it.remedy))).map_err(|fault| {
-        match review.lacks_files_source {
-            true => CcsError::new(format!("{}\nThe option is: files_from=NODE", fault.text)),
-            false => fault,
-        }
-    })?;
+    wording::findings(options, &review.findings, review.lacks_files_source.then_some("The option is: files_from=NODE"))?;
     if !review.proposed_files.is_empty() {
         print(&format!(
             "To synchronize those files: {} --syncfiles {}\n",

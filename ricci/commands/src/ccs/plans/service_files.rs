@@ -11,17 +11,18 @@ use crate::ccs::command_line::options::{Options, procedure_input};
 use crate::ccs::connection::cluster::Nodes;
 use crate::ccs::connection::remote::{NodeConnection, block_on};
 use crate::ccs::fault::{CcsError, warn};
-use crate::ccs::json;
 use crate::ccs::tasks::run::start;
-use crate::ccs::wording::announce;
+use crate::ccs::{json, wording};
 use crate::terminal::clock::Zone;
+use crate::terminal::console::print;
 
 pub(in crate::ccs) fn sync(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
     let [name, rest @ ..] = words else { return Err(options.misused()) };
-    let choice: FileChoice = procedure_input(rest, json!({ "accept": true }))?;
+    let choice: FileChoice = procedure_input(rest, json!({}))?;
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let (review, plan) = block_on(SyncFiles::plan(&nodes, &ServiceName::parse(name), &choice))?;
-    announce(&review).map_err(|fault| CcsError::new(format!("{}\nThe option is: from=NODE", fault.text)))?;
+    wording::findings(options, &review.findings, Some("The option is: from=NODE"))?;
+    print(&wording::changes(&review.changes));
     start(options, &nodes, plan.ok_or_else(|| options.misused())?, None)
 }
 

@@ -40,7 +40,7 @@ pub(in crate::ccs) fn run(command: &str, options: &Options, host: NodeConnection
         _ => plan(command, &options.words)?,
     };
     let (findings, storage) = block_on(Storage::plan(&nodes, &plan))?;
-    wording::findings(findings.iter().map(|it| (it.severity, &it.text, &it.remedy)))?;
+    wording::findings(options, &findings, None)?;
     start(options, &nodes, storage.ok_or_else(|| CcsError::new("nothing was changed"))?, chap_password(&plan)?)
 }
 

@@ -1,6 +1,6 @@
 //! The commands for replicated databases and their backups.
 
-use super::{NOTHING, PROBE_PORT, SERVICE, Topic};
+use super::{ACCEPT, NOTHING, PROBE_PORT, SERVICE, Topic};
 use crate::command_line::definition::{Key, Keys, key, long_value};
 
 pub(super) const DATABASES: Topic = Topic {
@@ -15,7 +15,7 @@ pub(super) const DATABASES: Topic = Topic {
                  until a client gets an answer. It needs address, or probe_port and clients. Redis and Valkey take \
                  no clients and are always asynchronous, so a failover can lose their last writes.",
             )
-            .keys(Keys::Only(&[ADDDATABASE]))
+            .keys(Keys::Only(&[ADDDATABASE, &[ACCEPT]]))
             .examples(&["db type=postgresql address=192.0.2.81/24"]),
         long_value("setdatabase", "SERVICE", SERVICE, "change the clients or the mode of a database")
             .then("OPTIONS")
@@ -87,7 +87,7 @@ pub(super) const BACKUPS: Topic = Topic {
                 "It replaces the data of all instances, so later commits are lost; the current data is renamed and \
                  kept. For one table, see --testrestore. On fresh nodes, also name the repository.",
             )
-            .keys(Keys::Only(&[RESTORE, REPOSITORY]))
+            .keys(Keys::Only(&[RESTORE, REPOSITORY, &[ACCEPT]]))
             .examples(&["db time='2026-11-21 09:14:59'"]),
         long_value("rmbackup", "SERVICE", SERVICE, "end the backups of a database; the repository stays")
             .examples(&["db"]),

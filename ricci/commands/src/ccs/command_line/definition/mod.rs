@@ -60,6 +60,9 @@ const MANAGER: CompletionSource = CompletionSource::Words(&["pacemaker", "keepal
 const ASKED: CompletionSource = CompletionSource::Asked;
 const NOTHING: CompletionSource = CompletionSource::Nothing;
 
+/// Every procedure with `--dry-run` takes it. List it where the review can announce a loss, or to give it to another
+/// command.
+const ACCEPT: Key = key("accept", "LOSS,...", "Continue although data is at risk. The refusal shows the words to use.");
 const PROBE_PORT: Key = key("probe_port", "PORT", "It answers HTTP 200 only on the owner, for a load balancer.");
 const SPACE: Key = key("space", "NODE/PLACE,...", "A volume group, a disk, or the word file, for the folder.")
     .by_default("the first of these with room");

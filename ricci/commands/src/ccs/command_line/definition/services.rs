@@ -1,6 +1,6 @@
 //! The commands for services, their placement, and Compose applications.
 
-use super::{ASKED, DOMAIN, NODE, NOTHING, PROBE_PORT, RULE, SERVICE, SPACE, Topic};
+use super::{ACCEPT, ASKED, DOMAIN, NODE, NOTHING, PROBE_PORT, RULE, SERVICE, SPACE, Topic};
 use crate::command_line::definition::{Key, Keys, key, long, long_value};
 
 pub(super) const SERVICES: Topic = Topic {
@@ -17,7 +17,7 @@ pub(super) const SERVICES: Topic = Topic {
                  disables it at boot, adds the service, and tests it with a client. Without size or device, each \
                  node keeps its own files. The template nfs requires one of them.",
             )
-            .keys(Keys::Only(&[ADDFROMTEMPLATE]))
+            .keys(Keys::Only(&[ADDFROMTEMPLATE, &[ACCEPT]]))
             .examples(&[
                 "web template=nginx address=192.0.2.80/24",
                 "proxy template=nginx address=192.0.2.82/24 require_fencing=0",
@@ -32,7 +32,7 @@ pub(super) const SERVICES: Topic = Topic {
                      keeps a backup of the files that are replaced. From then on, changes on the node that runs \
                      the service are copied to the failover nodes automatically.",
             )
-            .keys(Keys::Only(&[SYNCFILES]))
+            .keys(Keys::Only(&[SYNCFILES, &[ACCEPT]]))
             .examples(&["web", "web paths=proposed,/etc/letsencrypt from=node1", "web version=3"]),
         long_value("lsfiles", "SERVICE", SERVICE, "list the synchronized files of a service, and their versions")
             .examples(&["web"]),
@@ -100,7 +100,7 @@ pub(super) const APPLICATIONS: Topic = Topic {
                 "A new service needs address or probe_port, and size or data=shared. If the service exists, the \
                  project joins it, and only directory is needed.",
             )
-            .keys(Keys::Only(&[ADDAPP]))
+            .keys(Keys::Only(&[ADDAPP, &[ACCEPT]]))
             .examples(&["shop directory=/srv/shop address=192.0.2.81/24 size=20G"]),
         long_value("updateapp", "SERVICE", SERVICE, "give an application new images on all nodes")
             .then("[OPTIONS]")

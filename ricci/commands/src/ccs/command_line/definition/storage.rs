@@ -1,6 +1,6 @@
 //! The commands for replicated folders and shared disks.
 
-use super::{NOTHING, SPACE, Topic};
+use super::{ACCEPT, NOTHING, SPACE, Topic};
 use crate::command_line::definition::{Key, Keys, key, long, long_value};
 
 pub(super) const FOLDERS: Topic = Topic {
@@ -14,7 +14,7 @@ pub(super) const FOLDERS: Topic = Topic {
                 "The present files are copied while the service runs. A folder that has lost its service is \
                  attached with the files that it has.",
             )
-            .keys(Keys::Only(&[ADDFOLDER]))
+            .keys(Keys::Only(&[ADDFOLDER, &[ACCEPT]]))
             .examples(&["web mountpoint=/var/www size=20G"]),
         long_value("growfolder", "NAME", NOTHING, "enlarge a replicated folder")
             .then("SIZE")
@@ -28,7 +28,7 @@ pub(super) const FOLDERS: Topic = Topic {
         long_value("adddrbd", "NAME", NOTHING, "create a DRBD resource and add it to a service")
             .then("OPTIONS")
             .about("Unlike --addfolder, it takes whole disks and copies no files.")
-            .keys(Keys::Only(&[ADDDRBD]))
+            .keys(Keys::Only(&[ADDDRBD, &[ACCEPT]]))
             .examples(&["data disks=node1/DISK,node2/DISK mountpoint=/srv/data service=web"]),
         long_value("resolvedrbd", "NAME", NOTHING, "resolve a split brain of a DRBD resource")
             .then("OPTIONS")
@@ -53,8 +53,7 @@ pub(super) const STORAGE: Topic = Topic {
             .examples(&["192.0.2.5 iqn.2026-01.com.example:data"]),
         long_value("addvolume", "DISK", NOTHING, "create a volume on a shared disk and add it to a service")
             .then("OPTIONS")
-            .about("Warnings of the checks do not stop the command.")
-            .keys(Keys::Only(&[ADDVOLUME]))
+            .keys(Keys::Only(&[ADDVOLUME, &[ACCEPT]]))
             .examples(&["DISK group=web mountpoint=/var/www service=web"]),
         long_value("growvolume", "GROUP/VOLUME", NOTHING, "enlarge a volume and its file system")
             .then("SIZE")

@@ -74,7 +74,7 @@ pub fn check(plan: &Plan, nodes: &[NodeFacts], conf: &Conf) -> Vec<Finding> {
 
 /// The errors that a plan would add to the configuration. They must be found before a disk is erased.
 pub fn check_edits(plan: &Plan, current: &LoadedConf, nodes: &[NodeFacts]) -> Vec<Finding> {
-    let finding = |text: Text, remedy: Text| Finding { node: None, severity: Severity::Error, text, remedy };
+    let finding = |text: Text, remedy: Text| Finding { node: None, severity: Severity::Error, text, remedy, loss: None };
     let mut document = current.document.clone();
     let applied = edits(plan, &current.document, nodes)
         .and_then(|edits| conf::edit::apply_all(&mut document, &edits).map_err(|(_, error)| error));
