@@ -6,7 +6,6 @@ use std::fmt::Write as _;
 
 use engine::ConfText;
 use model::conf::{Document, Edit, apply};
-use model::feature;
 use model::ids::{ConfVersion, ServiceName};
 
 use crate::databases::{DATABASE, DatabaseSpec, Shortcut};
@@ -17,8 +16,8 @@ pub const STORE: &str = "store";
 /// The service with copies that `STORE` needs.
 pub const BASE: &str = "base";
 
-/// The protocols that members of earlier releases report.
-const RELEASED_PROTOCOLS: [u8; 7] = [1, 2, 7, 8, 9, 10, 11];
+/// The protocol of the previous release, which runs beside this one during a rolling upgrade.
+pub const PREVIOUS_PROTOCOL: u8 = 12;
 
 /// The model from which a cluster.conf is generated.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -284,14 +283,9 @@ impl Spec {
         }
     }
 
-    /// A rolling upgrade is under way, from one or two releases that support this configuration.
+    /// A rolling upgrade is under way.
     pub(crate) fn add_older_members(&mut self, rng: &mut Rng) {
-        let Some(conf) = model::conf::load_view(&self.render(false).text) else { return };
-        let fits = |protocol: &u8| *protocol < engine::PROTOCOL && feature::missing(&conf, *protocol).is_none();
-        let older: Vec<u8> = RELEASED_PROTOCOLS.into_iter().filter(fits).collect();
-        let Some((&one, &other)) = rng.pick(&older).zip(rng.pick(&older)) else { return };
-        let protocols = [one, one, other, engine::PROTOCOL, engine::PROTOCOL, engine::PROTOCOL];
-        self.protocols = (0..self.nodes).map(|_| protocols[rng.index(protocols.len())]).collect();
+        self.protocols = (0..self.nodes).map(|_| [PREVIOUS_PROTOCOL, engine::PROTOCOL][rng.index(2)]).collect();
     }
 
     /// Adds a service with copies, which most other services need.

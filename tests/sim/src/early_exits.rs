@@ -24,12 +24,11 @@ pub(crate) struct EarlyExits {
 }
 
 impl Sim {
-    /// Breaks a running script. Older members would restart it for the rest of the run.
+    /// Breaks a running script.
     pub(crate) fn draw_early_exits(&mut self) {
         let scripts = self.nodes.values().flat_map(|node| &node.running).map(|(_, resource)| resource.clone());
         let scripts: Vec<ResourceName> = scripts.filter(|name| name.as_str().starts_with("script:")).collect();
-        let expects_pauses = !self.had_older_member || self.expects_pauses_of_older;
-        if let Some(resource) = self.rng.pick(&scripts).cloned().filter(|_| expects_pauses) {
+        if let Some(resource) = self.rng.pick(&scripts).cloned() {
             self.begin_early_exits(&resource);
         }
     }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use engine::{DatabaseMessage, Decision, Event, Message};
 use model::conf::cluster::watchdog;
-use model::feature;
 use model::ids::{NodeId, ServiceName};
 use model::status::Command;
 
@@ -389,19 +388,10 @@ impl Sim {
     /// Periodic repair by an administrator until the cluster is healthy: powers on nodes and unblocks services.
     pub fn maintain(&mut self) {
         self.maintain_nodes();
-        self.upgrade_refused_nodes();
         let Some((on, commands)) = self.wanted_commands() else { return };
         for command in commands {
             self.request(on, command);
         }
-    }
-
-    /// A node cannot join if cluster.conf has got a feature that its release lacks.
-    fn upgrade_refused_nodes(&mut self) {
-        let newest = self.nodes.values().map(|node| &node.disk.conf).max_by_key(|conf| conf.version).cloned();
-        let Some(conf) = newest.and_then(|text| self.conf(&text)) else { return };
-        let refused = self.nodes.iter().filter(|(_, node)| feature::missing(&conf, node.speaks).is_some());
-        refused.map(|(&id, _)| id).collect::<Vec<_>>().into_iter().for_each(|id| self.upgrade(id));
     }
 
     pub(crate) fn maintain_nodes(&mut self) {
@@ -440,8 +430,7 @@ impl Sim {
         };
         let waits = |(id, lost): &(&NodeId, &engine::LostNode)| {
             // A node that nobody has begun to fence must rejoin by itself.
-            let rejoins = state.supports(feature::Feature::MergedHalves) && state.is_spared(**id);
-            (lost.unfenceable && !rejoins)
+            (lost.unfenceable && !state.is_spared(**id))
                 || is_unarmed(lost)
                 || (lost.attempt > 0 && lost.boot.is_some() && is_disproved(id))
         };

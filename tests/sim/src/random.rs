@@ -25,9 +25,6 @@ const STEPS_MAX: u64 = 120_000;
 /// One of so many seeds ends with a server that exits after each start.
 const PAUSES_EVERY: u64 = 25;
 
-/// That of 0.5.0.
-const PROTOCOL_WITHOUT_PAUSES: u8 = 11;
-
 /// The result of a seed.
 #[derive(Debug, Clone, Default)]
 pub struct SeedResult {
@@ -59,8 +56,6 @@ pub enum Defect {
     HiddenNeeds,
     /// Services with a disk fail over without fencing.
     UnfencedDisks,
-    /// All members speak protocol 11, whose recoveries have no pauses.
-    RecoveryWithoutPauses,
     /// The prediction assumes that the hypervisor of a guest answers, although its queries fail.
     IgnoredQueries,
 }
@@ -104,7 +99,6 @@ impl Options {
             Defect::Countdown(FalseAssumption::ShortVote) => &["outdated-vote"],
             Defect::HiddenNeeds => &["copies"],
             Defect::UnfencedDisks => &["without-fencing", "split"],
-            Defect::RecoveryWithoutPauses => &["early-exits"],
             Defect::IgnoredQueries => &["guests"],
         };
         self.restriction.with.extend(revealing);
@@ -124,8 +118,7 @@ pub fn run_seed(seed: u64, options: &Options) -> SeedResult {
     if sim.violation.is_none() && has_settled {
         sim.check_survival(seed, options.failures, options.defect == Some(Defect::IgnoredQueries));
     }
-    let watches_pauses = seed.is_multiple_of(PAUSES_EVERY) || options.defect == Some(Defect::RecoveryWithoutPauses);
-    if sim.violation.is_none() && has_settled && watches_pauses {
+    if sim.violation.is_none() && has_settled && seed.is_multiple_of(PAUSES_EVERY) {
         sim.check_recovery_pauses();
     }
     if options.trace && sim.violation.is_some() {
@@ -172,9 +165,6 @@ fn set_up(seed: u64, rows: &[&Row], options: &Options) -> (Sim, Spec) {
             add(&mut spec, &mut rng);
         }
     }
-    if options.defect == Some(Defect::RecoveryWithoutPauses) {
-        spec.protocols = vec![PROTOCOL_WITHOUT_PAUSES; spec.nodes as usize];
-    }
     let hides_needs = options.defect == Some(Defect::HiddenNeeds);
     spec.services.iter_mut().for_each(|service| service.needs_store &= !hides_needs);
     let (params, conf) = (Params::draw(spec.nodes == 2, &mut rng), spec.render(false));
@@ -187,15 +177,12 @@ fn set_up(seed: u64, rows: &[&Row], options: &Options) -> (Sim, Spec) {
     }
     // The comparison doubles the run time of a seed, and seeds with watchdogs are the longest.
     sim.compares = seed.is_multiple_of(if spec.watchdogs { 12 } else { 4 });
-    sim.expects_pauses_of_older = options.defect == Some(Defect::RecoveryWithoutPauses);
     sim.checks_rules = spec.rules.is_some();
     sim.hidden_need = hides_needs.then(|| ServiceName::parse(STORE));
     for (index, node) in sim.nodes.values_mut().enumerate() {
         node.speaks = spec.protocols.get(index).copied().unwrap_or(engine::PROTOCOL);
         node.drift_permille = if spec.watchdogs && sim.rng.chance(500) { DRIFT_PERMILLE_MAX } else { 0 };
-        // Older members rely on the watchdog of a paused guest.
-        node.watchdog.pauses =
-            spec.guests && spec.protocols.iter().all(|it| model::feature::Feature::GuestFencing.is_in(*it));
+        node.watchdog.pauses = spec.guests;
         if let Some(Defect::LateWatchdogs(late_ms)) = options.defect {
             node.watchdog.late_ms = late_ms;
         }

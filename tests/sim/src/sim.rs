@@ -325,10 +325,6 @@ pub struct Sim {
     /// Nodes were demoted or founded a new history, so accepted requests may be lost.
     pub histories_lost: bool,
     pub(crate) early_exits: Option<crate::early_exits::EarlyExits>,
-    /// A daemon of an older release has run.
-    pub(crate) had_older_member: bool,
-    /// Servers exit after each start beside older members, too.
-    pub(crate) expects_pauses_of_older: bool,
     /// Services whose stop has gone wrong on a node, by instance.
     pub(crate) failed_stops: BTreeSet<(NodeId, ServiceName)>,
     /// Every service needs the copies of this one, whatever cluster.conf says.
@@ -424,8 +420,6 @@ impl Sim {
             confs: BTreeMap::new(),
             histories_lost: false,
             early_exits: None,
-            had_older_member: false,
-            expects_pauses_of_older: false,
             failed_stops: BTreeSet::new(),
             hidden_need: None,
             checks_rules: false,
@@ -914,7 +908,6 @@ impl Sim {
         if !self.cpg.is_up(id) {
             return;
         }
-        self.had_older_member |= node.speaks < engine::PROTOCOL;
         node.has_left = false;
         let orphans: Vec<u64> = node.runs.keys().copied().collect();
         let event = Event::Booted {

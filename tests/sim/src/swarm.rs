@@ -13,7 +13,7 @@ use model::conf::services::replicated::{copy_name, is_part};
 use model::ids::NodeId;
 use model::status::Reason;
 
-use crate::conf::{BASE, STORE, Spec};
+use crate::conf::{BASE, PREVIOUS_PROTOCOL, STORE, Spec};
 use crate::faults::{NodeFaultKind, TriggeredFault};
 use crate::rng::Rng;
 use crate::sim::Sim;
@@ -276,9 +276,8 @@ fn counts_on_reset(_: &Sim, _: NodeId, action: &Action) -> bool {
     matches!(decision(action), Some(Decision::Reset { .. }))
 }
 
-/// Older members query no hypervisor.
-fn waits_for_guest(sim: &Sim, id: NodeId, action: &Action) -> bool {
-    matches!(action, Action::QueryGuest { .. }) || (sim.had_older_member && counts_on_reset(sim, id, action))
+fn waits_for_guest(_: &Sim, _: NodeId, action: &Action) -> bool {
+    matches!(action, Action::QueryGuest { .. })
 }
 
 fn runs_fence_agent(_: &Sim, _: NodeId, action: &Action) -> bool {
@@ -312,5 +311,5 @@ fn probes_addresses(_: &Sim, _: NodeId, action: &Action) -> bool {
 }
 
 fn joins_as_older(sim: &Sim, id: NodeId, action: &Action) -> bool {
-    matches!(action, Action::JoinGroup) && sim.nodes.get(&id).is_some_and(|node| node.speaks < engine::PROTOCOL)
+    matches!(action, Action::JoinGroup) && sim.nodes.get(&id).is_some_and(|node| node.speaks == PREVIOUS_PROTOCOL)
 }

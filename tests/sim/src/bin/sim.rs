@@ -53,9 +53,6 @@ struct Arguments {
     /// Must find a violation: this assumption of the countdown for watchdogs is false.
     #[arg(long, group = "defect")]
     falsify: Option<FalseAssumption>,
-    /// Must find a violation: all members run 0.5.0, whose recoveries have no pauses.
-    #[arg(long, group = "defect")]
-    without_pauses: bool,
     /// Must find a violation: predictions ignore that a hypervisor fails its queries.
     #[arg(long, group = "defect")]
     ignored_queries: bool,
@@ -145,7 +142,6 @@ impl Arguments {
         let late = self.watchdogs_late.filter(|ms| *ms > 0).map(Defect::LateWatchdogs);
         let defect = self.break_law.map(Defect::Law).or(self.shortcut.map(Defect::Shortcut)).or(late);
         let defect = defect.or(self.falsify.map(Defect::Countdown));
-        let defect = defect.or(self.without_pauses.then_some(Defect::RecoveryWithoutPauses));
         let defect = defect.or(self.ignored_queries.then_some(Defect::IgnoredQueries));
         defect.into_iter().fold(options, Options::plant)
     }

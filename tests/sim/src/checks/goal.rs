@@ -7,7 +7,6 @@ use engine::placement::{RatingContext, RatingLevel, level};
 use engine::{CopyState, ReplicatedState};
 use model::conf::services::start_order;
 use model::conf::types::{Conf, Resource};
-use model::feature::Feature;
 use model::ids::{NodeId, ResourceName, ServiceName};
 use model::rhel6_text::ServiceState;
 use model::status::{Placement, Reason, ResourceState};
@@ -83,11 +82,8 @@ impl Sim {
         match record.state {
             ServiceState::Disabled => {
                 let runs = self.nodes.keys().find(|id| self.is_busy(**id, instance))?;
-                // Disabling a failed service completes even if its stop fails again. Older releases do not record the
-                // node.
-                let is_known = record.owner == Some(*runs)
-                    || (!state.supports(Feature::UnstoppedOwner) && record.failure.is_some());
-                (!is_known).then(|| format!("{name} is disabled but runs on n{runs}"))
+                // Disabling a failed service completes even if its stop fails again.
+                (record.owner != Some(*runs)).then(|| format!("{name} is disabled but runs on n{runs}"))
             }
             ServiceState::Started => {
                 let owner = record.owner?;
@@ -155,8 +151,6 @@ impl Sim {
                     || self.has_known_exclusive_service()
                     // A service that has been flapping stays in place.
                     || record.moves.for_targets.len() > 1
-                    // Nodes stop reporting their targets when a member of an older release joins.
-                    || (!state.supports(Feature::Connectivity) && matches!(record.reason, Reason::Placed { targets: Some(_), .. }))
                     || !placed_by_policy(&record.reason);
                 // A move would stop the service, and it could not start again.
                 (here < best && !kept_by_rule && !waits_for_dependency(state, service))
@@ -184,12 +178,7 @@ impl Sim {
 
     fn unmet_requests(&self, state: &ReplicatedState, unmet: &mut Vec<String>) {
         for record in &state.requests {
-            // Beside an older member, the result for a removed service is announced but not remembered.
-            let is_announced = self.asked.get(&record.id).is_some_and(|asked| asked.finished);
-            let is_removed = |name| !state.services.contains_key(name);
-            let is_forgotten =
-                is_announced && record.command.service().is_some_and(is_removed) && self.had_older_member;
-            if record.outcome.is_none() && record.refused.is_none() && !is_forgotten {
+            if record.outcome.is_none() && record.refused.is_none() {
                 unmet.push(format!("{} was accepted and has no outcome", record.id));
             }
         }
@@ -239,7 +228,6 @@ pub(crate) fn keeps_ready(state: &ReplicatedState, conf: &Conf, service: &Servic
     });
     let runs_there = |other: &ServiceName| state.services.get(other).is_some_and(|record| record.owner == Some(node));
     conf.always_ready_services().contains(service)
-        && state.supports(Feature::ReadyCopies)
         && in_domain
         && !state.standby.contains(&node)
         && !conf.exclusive_services().iter().any(runs_there)

@@ -55,8 +55,7 @@ impl Sim {
     ) {
         for action in actions {
             let Action::Finish { id: request, outcome } = action else { continue };
-            // All members must end a request as the oldest one does.
-            let Some(asked) = self.asked.get(request).filter(|_| !self.had_older_member) else { continue };
+            let Some(asked) = self.asked.get(request) else { continue };
             let Some(engine) = self.daemon(id).map(|daemon| &daemon.engine) else { return };
             let before = owners.iter().find(|(known, _)| known == request).map(|(_, owner)| *owner);
             let is_true = match (outcome.code, &asked.command) {

@@ -7,7 +7,6 @@ use engine::{GuestPower, Operation, SilentMethods};
 use model::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
 use model::conf::services::start_order::start_order;
 use model::conf::types::{Conf, FenceInstance, Node, Service};
-use model::feature::Feature;
 use model::ids::{NodeId, NodeName, ServiceName};
 use model::rhel6_text::ServiceState;
 use model::status::Command;
@@ -65,7 +64,7 @@ impl Sim {
         };
         // An agent that still hangs from the time of faults would be a second failure.
         let has_failing_agent = self.nodes.values().flat_map(|node| node.runs.values()).any(|run| run.code != Some(0));
-        if has_failing_agent || self.has_private_doubts() {
+        if has_failing_agent {
             return;
         }
         let mut world = self.calm_copy();
@@ -188,17 +187,7 @@ impl Sim {
 
     fn can_merge(&self) -> bool {
         let mut states = self.nodes.values().filter_map(|node| node.daemon.as_ref()?.engine.replicated());
-        !self.had_older_member && states.all(|state| state.lost.keys().all(|node| state.is_spared(*node)))
-    }
-
-    /// Beside a member of 0.3.0 or earlier, each member keeps its doubts about fence methods to itself.
-    fn has_private_doubts(&self) -> bool {
-        self.nodes.values().filter_map(|node| node.daemon.as_ref()).any(|daemon| {
-            let engine = &daemon.engine;
-            let distrusts = |node: &Node| node.methods.iter().any(|method| engine.distrust(node.id, method).is_some());
-            engine.replicated().is_some_and(|state| !state.supports(Feature::FenceDoubts))
-                && engine.conf().is_some_and(|conf| conf.nodes.iter().any(distrusts))
-        })
+        states.all(|state| state.lost.keys().all(|node| state.is_spared(*node)))
     }
 
     fn impose(&mut self, handicap: Handicap, rng: &mut Rng) -> Option<()> {

@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 
 use engine::ReplicatedState;
 use model::conf::types::{Conf, Service};
-use model::feature::Feature;
 use model::ids::{NodeId, NodeName, ServiceName, Time};
 use model::rhel6_text::ServiceState;
 use model::status::{Command, CopyRole, DatabaseReason, DatabaseStatus, Protection};
@@ -283,13 +282,8 @@ impl Sim {
     }
 
     pub(crate) fn stray(&mut self, id: NodeId) {
-        let is_hidden = self.rng.chance(400) && self.is_timeline_recorded() && self.older_nodes().is_empty();
+        let is_hidden = self.rng.chance(400) && self.is_timeline_recorded();
         self.promote_by_hand(id, is_hidden);
-    }
-
-    /// While one of these nodes is a member, the cluster keeps no complete record of timelines and strays.
-    fn older_nodes(&self) -> Vec<NodeId> {
-        self.nodes.iter().filter(|(_, node)| !Feature::KeptTimeline.is_in(node.speaks)).map(|(&id, _)| id).collect()
     }
 
     /// Only the roster exposes a stray that its driver has not noticed. A last primary is trusted with its own history.
@@ -355,20 +349,12 @@ impl Sim {
     /// When the faults have ended. An operator answers only if data was really lost; otherwise the cluster must not
     /// need one.
     pub(crate) fn maintain_database(&mut self) {
-        // An earlier release starts a database before all nodes have a roster. They look like nodes that have lost it.
-        let lacks_roster = |id: &NodeId| !self.databases.rosters.contains_key(&(*id, DATABASE.to_owned()));
-        let looks_damaged = self.had_older_member && self.nodes.keys().any(lacks_roster);
-        let may_ask = self.databases.is_damaged || looks_damaged || self.databases.habits.forgets;
+        let may_ask = self.databases.is_damaged || self.databases.habits.forgets;
         let is_whole = self.nodes.values().all(|node| node.daemon.is_some());
         let Some((on, status)) = self.database_status().filter(|_| may_ask && is_whole) else { return };
         let service = self.database_service();
         if status.can_accept_loss {
-            // The operator must also discard the doubtful copies afterwards, when every node has a roster again.
-            self.databases.is_damaged |= looks_damaged;
             self.request(on, Command::AcceptLoss { service: service.clone() });
-        } else if matches!(status.protection, Protection::NoPrimary) {
-            // A stray can be accepted only when every member has been upgraded.
-            self.older_nodes().into_iter().for_each(|id| self.upgrade(id));
         }
         for copy in status.copies.into_iter().filter(|copy| copy.role == CopyRole::NeedsDiscard) {
             self.request(on, Command::DiscardData { service: service.clone(), node: copy.node });

@@ -11,6 +11,7 @@ use model::ids::{BootId, ConfDigest, ConfVersion, Epoch, NodeId, NodeName, Reque
 use model::rhel6_text::ServiceState;
 use model::status::{Command, FenceConfirmationKind};
 
+use crate::conf::PREVIOUS_PROTOCOL;
 use crate::rng::Rng;
 
 /// A node that is not in any cluster.conf.
@@ -255,7 +256,7 @@ impl MessageAdapter<'_> {
             view: self.view,
             boot: boot.filter(|_| self.rng.chance(500)).unwrap_or_else(|| BootId("another".into())),
             incarnation: self.incarnation_of(from),
-            protocol: speaks.unwrap_or_else(|| 1 + u8::from(self.rng.chance(700))),
+            protocol: speaks.unwrap_or_else(|| if self.rng.chance(700) { engine::PROTOCOL } else { PREVIOUS_PROTOCOL }),
             state: if self.rng.chance(200) { Some(self.state_tag(from)) } else { None },
             claims: if self.rng.chance(600) { [(service.clone(), claim)].into() } else { BTreeMap::new() },
             conf: hello.conf.map(|_| self.conf()),
@@ -333,7 +334,6 @@ impl MessageAdapter<'_> {
             1 => {
                 state.members.remove(&self.me);
             }
-            // As sent by a release without fence proofs.
             2 => state.proofs.clear(),
             // The offered configuration is already active.
             3 => {

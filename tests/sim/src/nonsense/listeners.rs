@@ -8,7 +8,7 @@ use model::ids::{NodeId, Time};
 use model::rhel6_text::ServiceState;
 use model::status::{Command, FenceConfirmationKind};
 
-use crate::conf::Spec;
+use crate::conf::{PREVIOUS_PROTOCOL, Spec};
 use crate::rng::Rng;
 use crate::sim::{Daemon, EPOCH_MS, Sim, Task};
 use crate::world::params::Params;
@@ -33,8 +33,6 @@ pub enum Situation {
     Probes,
     /// It has sent and received its own hello, and waits for the state.
     Joins,
-    /// Like `Joins`, but the state comes from a release without fence proofs.
-    JoinsOlder,
     /// No node has a state yet.
     Founds,
     /// Healthy and idle.
@@ -60,9 +58,9 @@ pub enum Situation {
     GuestLeaves,
     /// It has to verify that a guest has arrived.
     GuestArrives,
-    /// A guest runs, and a member uses protocol 1.
+    /// Another member runs the previous release.
     OlderMember,
-    /// It uses protocol 1 itself.
+    /// It runs the previous release itself.
     Older,
     /// A member runs a service that was not assigned to it.
     Claims,
@@ -173,26 +171,19 @@ pub fn listeners() -> Vec<Listener> {
         assert!(!actions.iter().any(|it| matches!(it, Action::Exit { .. })), "{situation:?} has ended already");
         found.insert(situation, listener);
     }
-    lend_states(&mut found);
+    lend_state(&mut found);
     let missing: Vec<_> =
         LIVED.iter().chain(LED.iter().map(|(led, ..)| led)).filter(|it| !found.contains_key(it)).collect();
     assert!(missing.is_empty(), "no life brings {missing:?}: nonsense is not tried on a member like that");
     found.into_values().collect()
 }
 
-/// Borrows a state from another run for founders and for a joiner whose state comes from an older release.
-fn lend_states(found: &mut BTreeMap<Situation, Listener>) {
-    let state_of = |situation| found.get(&situation).and_then(|listener: &Listener| listener.group.clone());
-    let (calm, fenced) = (state_of(Is::Calm), state_of(Is::FencedUnseen));
+/// Borrows a state from another run for the founder.
+fn lend_state(found: &mut BTreeMap<Situation, Listener>) {
+    let calm = found.get(&Is::Calm).and_then(|listener| listener.group.clone());
     if let Some(listener) = found.get_mut(&Is::Founds) {
         listener.group = calm;
         listener.admit_to_group();
-    }
-    if let (Some(mut listener), Some(mut state)) = (found.get(&Is::Joins).cloned(), fenced) {
-        state.proofs.clear();
-        (listener.situation, listener.group) = (Is::JoinsOlder, Some(state));
-        listener.admit_to_group();
-        found.insert(Is::JoinsOlder, listener);
     }
 }
 
@@ -208,7 +199,7 @@ impl RecordedRun {
         let older = sim.rng.chance(250);
         for id in ids {
             if let Some(node) = sim.nodes.get_mut(&id).filter(|_| older && id.0 % 2 == 0) {
-                node.speaks = 1;
+                node.speaks = PREVIOUS_PROTOCOL;
             }
             let delay = sim.rng.below(3_000);
             sim.later(delay, Task::Boot(id));
@@ -305,7 +296,7 @@ impl RecordedRun {
         };
         match situation {
             Is::OlderMember => speaks == PROTOCOL && is_in(situation, state, me),
-            Is::Older => speaks == 1,
+            Is::Older => speaks == PREVIOUS_PROTOCOL,
             Is::NoQuorum => !daemon.quorate_told,
             _ => is_in(situation, state, me),
         }
@@ -381,12 +372,7 @@ fn is_in(situation: Situation, state: &ReplicatedState, me: NodeId) -> bool {
         Is::GuestArrives => {
             here(&|record| record.state == ServiceState::Migrating && record.migration.arriving.is_none())
         }
-        Is::OlderMember => {
-            let guest = |(name, record): (&model::ids::ServiceName, &engine::ServiceRecord)| {
-                name.as_str().starts_with("vm:") && record.state == ServiceState::Started
-            };
-            !state.supports(model::feature::Feature::Migration) && services().any(guest)
-        }
+        Is::OlderMember => state.members.values().any(|member| member.protocol == PREVIOUS_PROTOCOL),
         Is::Claims => state.members.values().any(|member| member.has_state && !member.claims.is_empty()),
         _ => false,
     }

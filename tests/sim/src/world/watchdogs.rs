@@ -62,11 +62,10 @@ impl Sim {
     /// Arms or disarms the watchdog as cluster.conf requires, and informs the daemon.
     pub(crate) fn follow_watchdog(&mut self, id: NodeId, is_new_daemon: bool) {
         let Some(text) = self.nodes.get(&id).map(|node| node.disk.conf.clone()) else { return };
-        let is_current = self.nodes.get(&id).is_some_and(|node| node.speaks == engine::PROTOCOL);
         let settings = self.conf(&text).and_then(|conf| conf.node_by_id(id)?.watchdog());
         let Some(watchdog) = self.nodes.get_mut(&id).map(|node| &mut node.watchdog) else { return };
         if is_new_daemon {
-            watchdog.stays_open = is_current && watchdog.copy != SystemdCopy::Missing;
+            watchdog.stays_open = watchdog.copy != SystemdCopy::Missing;
         }
         let settings = settings.filter(|_| !watchdog.is_missing);
         let inherited = watchdog.until.filter(|_| is_new_daemon);

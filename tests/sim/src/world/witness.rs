@@ -98,10 +98,8 @@ impl Sim {
 
     /// Splits the nodes, or moves the vote between them and may pause one. Returns the time until the next call.
     pub(crate) fn trouble_witness(&mut self, spec: &mut Spec) -> u64 {
-        // Earlier releases do not allow for an outdated vote on both sides. Services without fencing rely on quorum
-        // alone, so they do run twice under such a vote.
-        let has_older = spec.protocols.iter().any(|it| *it < engine::PROTOCOL);
-        if !self.witness.exists || has_older || spec.services.iter().any(|it| it.skips_fencing) {
+        // Services without fencing rely on quorum alone, so they do run twice under an outdated vote.
+        if !self.witness.exists || spec.services.iter().any(|it| it.skips_fencing) {
             return 60_000;
         }
         let node = self.some_node();

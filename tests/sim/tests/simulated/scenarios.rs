@@ -75,12 +75,3 @@ fn complaint(file: &Path, update: bool) -> Option<String> {
         Ok(transcript) => Some(format!("{name}: expected\n{}\nbut it went\n{transcript}", story.expected)),
     }
 }
-
-#[test]
-fn recovery_without_pauses_is_detected() {
-    let head = "# Older members do not pause.\ncluster two-nodes.conf\nrelease n1 11\nboot n1 n2\nsettle\n\
-                exits script:web\nwait 120\n";
-    let confs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/conf");
-    let violation = Story::parse(head).unwrap().run(&confs, false).unwrap_err();
-    assert!(violation.to_string().contains("times without a pause"), "{violation}");
-}

@@ -38,9 +38,7 @@ fn seeds_draw_every_pair_of_features_and_faults_and_also_none_of_the_features() 
 #[test]
 fn cluster_survives_while_every_fault_and_every_pair_of_features_takes_effect() {
     let mut seen: Vec<_> = (0..150).map(|seed| passing(seed, &Options::default()).effects).collect();
-    // Older members refuse a cluster.conf with `require_fencing="0"`.
-    let possible = pairs().filter(|names| *names != ["without-fencing", "older-members"]);
-    for names in possible.chain(rows().map(|row| [row.name; 2])) {
+    for names in pairs().chain(rows().map(|row| [row.name; 2])) {
         let has_both = |effects: &BTreeSet<&str>| names.iter().all(|name| effects.contains(name));
         if !seen.iter().any(has_both) {
             let found = (0..300).map(|seed| passing(seed, &Options::with(&names)).effects).find(has_both);
@@ -121,11 +119,6 @@ fn each_false_assumption_of_the_countdown_is_detected() {
 fn too_short_wait_for_a_watchdog_is_detected() {
     let options = Options::default().plant(Defect::LateWatchdogs(12_000));
     assert!(is_detected(&options, 0..100, "its watchdog has not reset it"));
-}
-
-#[test]
-fn recovery_without_pauses_is_detected() {
-    assert!(is_detected(&Options::default().plant(Defect::RecoveryWithoutPauses), 0..300, "times without a pause"));
 }
 
 #[test]

@@ -348,26 +348,11 @@ fn split_is_won_by_the_node_that_fences_first_or_has_the_witness() {
 }
 
 #[test]
-fn split_without_fence_methods_is_survived_only_by_members_that_merge() {
-    let conf = Cluster { nodes: 2, top: TWO_NODE, links: 1, methods: String::new(), rm: WEB.into() }.text(1);
-    let pair = |protocol| {
-        let speak = |sim: &mut Sim| sim.nodes.values_mut().for_each(|node| node.speaks = protocol);
-        let mut sim = boot_with(2, true, &sim::conf::from_text(&conf), speak);
-        sim.request(NodeId(1), Command::move_to(ServiceName::parse("web"), "n2".into()));
-        settle(&mut sim);
-        sim
-    };
-    let (present, older) = (pair(engine::PROTOCOL), pair(11));
-    assert_eq!(of_link(verified(&present, &SilentMethods::new())), "");
-    assert!(of_link(verified(&older, &SilentMethods::new())).contains("has no fence method"));
-
-    // 0.5.0 did not merge, and still predicted that the service survives.
-    let promise = search(&present, &SurvivalQuery::default());
-    let violation = older.try_failure(&Fault::Link { number: 0 }, &promise).err().and_then(|after| after.violation);
-    assert_eq!(
-        violation.as_deref(),
-        Some("service:web stays down if the network of link 0 fails, but was predicted to survive")
-    );
+fn split_without_fence_methods_is_survived_because_the_sides_merge() {
+    let mut sim = pair_without_fencing(WEB.into()).start();
+    sim.request(NodeId(1), Command::move_to(ServiceName::parse("web"), "n2".into()));
+    settle(&mut sim);
+    assert_eq!(of_link(verified(&sim, &SilentMethods::new())), "");
 }
 
 /// A service without fencing, with the last part of its address.
