@@ -31,8 +31,6 @@ pub struct Job {
     pub term: u64,
     pub role: Role,
     pub first_data: FirstData,
-    /// A member runs a release whose copies may need an earlier way to connect.
-    pub has_older_member: bool,
 }
 
 /// The data with which `Role::Create` begins a lineage.

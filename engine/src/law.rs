@@ -7,7 +7,6 @@
 //! commits of replicated databases.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::NodeId;
 use model::rhel6_text::ServiceState;
 use model::status::Command;
@@ -264,8 +263,7 @@ fn one_user(state: &ReplicatedState, conf: &Conf, proposal: Proposal<'_>) -> Res
     let Proposal::Decide(_, DecisionMessage { decision: Decision::Start { service, .. }, .. }) = proposal else {
         return Ok(());
     };
-    // Members of the first release would start the service.
-    match rivals::precedes(state, conf, service).filter(|_| state.supports(Feature::SharedResources)) {
+    match rivals::precedes(state, conf, service) {
         Some(rival) => unlawful(8, format!("{} uses the same address, disk or server", rival.service)),
         None => Ok(()),
     }

@@ -40,7 +40,7 @@ pub use message::{
     Message, PartRemedy, Partition, Rejoin, ReplicaMessage, Report, ReportOutcome, RosterChange, SNAPSHOT_PIECE_BYTES,
     StateTag, WIRE,
 };
-pub use model::feature::PROTOCOL;
+pub use model::feature::{OLDEST_PROTOCOL, PROTOCOL};
 pub use policy::fencing::{GRACE_MS, HEAD_START_MS, NO_LINK_WAIT_MS, RESTART_GRACE_MS};
 pub use policy::next::{NextStep, PrimaryObstacle, Wait};
 pub use report::adoption::forecast_adoption;

@@ -112,10 +112,13 @@ pub enum Message {
     Yielded { at: Time, incarnation: Incarnation, service: ServiceName, to: NodeId, generation: u64 },
     /// The service network of the sender works again.
     LinkRestored { at: Time },
-    /// The node cannot join, because its release lacks a feature that the cluster uses. Released daemons cannot decode
-    /// this message, and write its name to their log.
+    /// The node cannot join, because its release lacks a feature that the cluster uses.
     #[serde(rename = "this node cannot join: cluster.conf uses features of a newer release; upgrade this node")]
     UpgradeRequired { node: NodeId },
+    /// The node cannot join, because its release is not supported. Its daemon cannot decode this message, and writes
+    /// the name to its log.
+    #[serde(rename = "this node cannot join: its release is too old for this cluster; upgrade it to 0.6.0 first")]
+    ReleaseUnsupported { node: NodeId },
     /// An operator's request. All members accept or refuse it at delivery.
     Request { at: Time, request: Request },
     /// A new configuration that all members must save.
@@ -195,12 +198,11 @@ pub struct Hello {
     pub instances: BTreeMap<ServiceName, ServiceName>,
     /// Only if the sender has no state: the cluster.conf on its disk.
     pub conf: Option<ConfText>,
-    /// The text of `conf`, if released members would misread it. `conf` then has an empty text, so that they cannot
-    /// form a cluster with it.
+    /// Release 0.6.0 may send the text of `conf` here, and an empty text there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub withheld_conf: Option<String>,
     pub intents: Option<Intents>,
-    /// Only with `state`, and only if all its members support `Feature::MergedHalves`.
+    /// Only with `state`. Absent if one of its members runs an unsupported release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition: Option<Partition>,
     /// Only without `state`: the sender has discarded it, because the other side of a split continues.
@@ -440,20 +442,6 @@ impl Decision {
             | Self::Switch { .. } => None,
         }
     }
-
-    /// The feature that every member needs for this decision.
-    pub(crate) fn feature(&self) -> Option<Feature> {
-        match self {
-            Self::Roster { .. } => Some(Feature::Databases),
-            Self::Prepare { .. } => Some(Feature::PreparedMove),
-            Self::Reset { .. } => Some(Feature::Watchdog),
-            Self::TakeOver { .. } => Some(Feature::WithoutFencing),
-            Self::Stable { .. } => Some(Feature::RecoveryPauses),
-            Self::LeftCleanly { .. } => Some(Feature::CleanLeaves),
-            Self::Migrate { .. } | Self::Decline { .. } => Some(Feature::Migration),
-            _ => None,
-        }
-    }
 }
 
 impl Message {
@@ -469,34 +457,10 @@ impl Message {
 
     /// The feature that a member needs to decode this message.
     pub fn feature(&self) -> Option<Feature> {
-        Some(match self {
-            Self::UpgradeRequired { .. } => Feature::UpgradeRequired,
-            Self::MethodFinding { .. } => Feature::FenceDoubts,
-            Self::Addresses { .. } | Self::Yielded { .. } => Feature::WithoutFencing,
-            Self::LinkRestored { .. } => Feature::StartRetry,
-            Self::StopCluster { .. } => Feature::ClusterStop,
-            Self::FencingByHand { .. } | Self::FencedByHand { .. } => Feature::FenceByHand,
-            Self::Copy { copy: CopyState::Stopping | CopyState::Stopped, .. } => Feature::Copies,
-            Self::Copy { .. } => Feature::ReadyCopies,
-            Self::Beat { .. } | Self::RestartSeen { .. } => Feature::Watchdog,
-            Self::LongLease { .. } | Self::LongLeaseSeen { .. } => Feature::RunningTimes,
-            Self::LastToken { .. } => Feature::ShortCountdown,
-            Self::GuestReport(_) => Feature::GuestFencing,
-            Self::Database { .. } => Feature::Databases,
-            Self::Attribute { .. } | Self::Replica(_) => Feature::Promotion,
-            Self::Sees { .. } => Feature::Connectivity,
-            Self::Cleared { .. } => Feature::SharedResources,
-            Self::GuestExpected { .. } => Feature::ExpectedGuests,
-            Self::SnapshotPiece { .. } => Feature::SnapshotPieces,
-            Self::Restarting { .. } => Feature::AnnouncedRestart,
-            Self::Decide(decide) => return decide.decision.feature(),
-            Self::Report(report) => match report.outcome {
-                ReportOutcome::Migrated | ReportOutcome::MigrationFailed { .. } => Feature::Migration,
-                ReportOutcome::PartPaused { .. } => Feature::RecoveryPauses,
-                _ => return None,
-            },
-            _ => return None,
-        })
+        match self {
+            Self::ReleaseUnsupported { .. } => Some(Feature::UnsupportedNodes),
+            _ => None,
+        }
     }
 
     /// Decodes a message.

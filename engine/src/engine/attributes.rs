@@ -4,7 +4,6 @@
 //! sent before the node reports that it is ready.
 
 use model::attributes::{AttributeChange, Attributes};
-use model::feature::Feature;
 use model::ids::NodeId;
 
 use crate::engine::{Engine, EngineOutput};
@@ -39,8 +38,10 @@ impl Engine {
     }
 
     pub(crate) fn send_attributes(&mut self, out: &mut EngineOutput) {
-        let Some(is_supported) = self.replicated().map(|state| state.supports(Feature::Promotion)) else { return };
-        for change in std::mem::take(&mut self.unsent_attributes).into_iter().filter(|_| is_supported) {
+        if self.joined.is_none() {
+            return;
+        }
+        for change in std::mem::take(&mut self.unsent_attributes) {
             out.multicast(Message::Attribute { incarnation: self.incarnation, id: None, change });
         }
     }

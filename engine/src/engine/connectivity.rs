@@ -1,6 +1,5 @@
 //! Sends the connectivity targets of this node to the other members.
 
-use model::feature::Feature;
 use model::ids::Time;
 use model::status::TargetStatus;
 
@@ -17,7 +16,7 @@ impl Engine {
     /// A link that works again may be what a service lacked when it could start nowhere.
     pub(crate) fn handle_service_link(&mut self, now: Time, works: bool, out: &mut EngineOutput) {
         let is_restored = !std::mem::replace(&mut self.service_link_works, works) && works;
-        if is_restored && self.replicated().is_some_and(|state| state.supports(Feature::StartRetry)) {
+        if is_restored && self.joined.is_some() {
             out.multicast(Message::LinkRestored { at: now });
         }
     }
@@ -27,10 +26,7 @@ impl Engine {
     pub(crate) fn send_targets(&mut self, now: Time, out: &mut EngineOutput) {
         let Some(state) = self.replicated() else { return };
         let holds_state = state.members.get(&self.me).is_some_and(|member| member.has_state);
-        if !holds_state
-            || !state.supports(Feature::Connectivity)
-            || (self.connectivity.own.is_empty() && self.connectivity.sent.is_none())
-        {
+        if !holds_state || (self.connectivity.own.is_empty() && self.connectivity.sent.is_none()) {
             return;
         }
         let is_sent =

@@ -1,7 +1,6 @@
 //! The coordinator's decisions: sent from here, and checked when they are delivered.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 use model::placement::rules::Veto;
 use model::sentence;
@@ -124,9 +123,6 @@ fn outdated(state: &ReplicatedState, conf: &Conf, decide: &DecisionMessage) -> O
         | Decision::Settle { service, epoch, .. } => match state.services.get(service) {
             None => Some(format!("{service} does not exist")),
             Some(record) if record.epoch != *epoch => Some(format!("{service} has changed since")),
-            Some(_) if decide.decision.feature().is_some_and(|feature| !state.supports(feature)) => {
-                Some("a member runs an older release that does not support it".into())
-            }
             Some(_) => vetoed(state, conf, &decide.decision),
         },
         Decision::Fence { victim, by, method, attempt } => match state.lost.get(victim) {
@@ -157,13 +153,6 @@ pub(crate) fn vetoed(state: &ReplicatedState, conf: &Conf, decision: &Decision) 
     else {
         return None;
     };
-    // Every member must reach the same result, and older members check only some rules.
-    let is_checked = |veto: &Veto<'_>| match veto {
-        _ if state.supports(Feature::AllRulesAtDelivery) => true,
-        Veto::Standby => true,
-        Veto::OutsideDomain => false,
-        _ => !matches!(decision, Decision::Prepare { .. }),
-    };
     if matches!(decision, Decision::Start { .. })
         && let Some(other) = state.straggler(conf, service, *on)
     {
@@ -171,7 +160,7 @@ pub(crate) fn vetoed(state: &ReplicatedState, conf: &Conf, decision: &Decision) 
     }
     let load = Load::of(state, conf);
     let veto = match conf.service(service) {
-        Some(service) => load.vetoes(*on, service).find(is_checked),
+        Some(service) => load.vetoes(*on, service).next(),
         None => state.standby.contains(on).then_some(Veto::Standby),
     };
     Some(match veto? {

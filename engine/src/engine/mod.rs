@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 use model::attributes::AttributeChange;
 use model::conf::types::{Conf, Service};
-use model::feature::PROTOCOL;
+use model::feature::{OLDEST_PROTOCOL, PROTOCOL};
 use model::ids::{BootId, ConfDigest, NodeId, NodeName, RequestId, ServiceName, Time};
 use model::sentence;
 use model::sentence::Sentence;
@@ -208,9 +208,9 @@ impl Engine {
         }
     }
 
-    /// Limits the engine to this protocol, like an older release in the cluster.
+    /// Limits the engine to this protocol, like a member of the previous release.
     pub fn speaking(mut self, protocol: u8) -> Self {
-        self.protocol = protocol.clamp(1, PROTOCOL);
+        self.protocol = protocol.clamp(OLDEST_PROTOCOL, PROTOCOL);
         self
     }
 
@@ -648,6 +648,7 @@ impl Engine {
             Message::Replica(_) => {}
             // For joining nodes only.
             Message::UpgradeRequired { .. }
+            | Message::ReleaseUnsupported { .. }
             | Message::Found { .. }
             | Message::Snapshot { .. }
             | Message::SnapshotPiece { .. } => {}

@@ -7,7 +7,6 @@ use model::conf::finding::{ConfLocation, Finding, Severity};
 use model::conf::services::data_id;
 use model::conf::types::Conf;
 use model::control_socket::PutConfResult;
-use model::feature::Feature;
 use model::ids::{ConfDigest, ConfVersion, NodeId, Time};
 use model::rhel6_text::ResultCode;
 use model::sentence;
@@ -42,17 +41,8 @@ impl Engine {
         } else if let Some(service) = request.command.service().filter(|_| is_about_database(&request.command))
             && self.conf().is_some_and(|conf| conf.services_with_database().is_empty())
         {
-            // Members of older releases could not decode the request.
             out.actions
                 .push(no(ResultCode::InvalidOperation, sentence!("{service} has no replicated database", service)));
-        } else if matches!(request.command, Command::StartEmpty { .. })
-            && self.replicated().is_some_and(|state| !state.supports(Feature::DataIdentity))
-        {
-            let text = sentence!(
-                "a node runs an older release of the cluster software; upgrade all nodes, and reload rgmanager on \
-                 each"
-            );
-            out.actions.push(no(ResultCode::InvalidOperation, text));
         } else if matches!(self.departure, LeaveProgress::Restarting { .. }) && !self.defers_restart() {
             out.actions
                 .push(no(ResultCode::TryAgain, sentence!("rgmanager of this node is being restarted; try again")));
@@ -101,7 +91,7 @@ impl Engine {
         if let Some(next) = &loaded.conf {
             let refusals = [
                 ("release-too-old", joined.state.too_old_member(next)),
-                ("fencing-pending", self.outlasts_wait(next).or_else(|| self.shortens_wait(next))),
+                ("fencing-pending", self.outlasts_wait(next)),
                 ("fencing-pending", joined.state.refuse_change_without_fencing(&joined.conf, next)),
                 ("quorum-lost", self.costs_quorum(next)),
                 ("name-in-use", joined.state.blocked_rename(next, &joined.conf)),
@@ -156,12 +146,8 @@ impl Engine {
         let mut taken = false;
         let mut lacking = None;
         let compiled = model::conf::load_view(&conf.text).filter(|_| model::conf::digest(&conf.text) == conf.digest);
-        // A node may have been cut off since the request. With older releases, a version that a member brings along
-        // may be in use on that node, and is not dropped.
-        let is_guarded = self.replicated().is_some_and(|state| state.supports(Feature::InterruptedOffers));
-        let is_new = from == self.me && (is_guarded || self.offers.values().any(|own| own.digest == conf.digest));
-        let too_long = compiled.as_ref().filter(|_| is_new).and_then(|next| self.outlasts_wait(next));
-        let too_short = compiled.as_ref().and_then(|next| self.shortens_wait(next));
+        // A node may have been cut off since the request.
+        let too_long = compiled.as_ref().filter(|_| from == self.me).and_then(|next| self.outlasts_wait(next));
         self.fold(out, |state, now, folded| {
             let Some(compiled) = compiled.filter(|_| state.members.contains_key(&from)) else { return };
             lacking = state.too_old_member(&compiled);
@@ -172,7 +158,7 @@ impl Engine {
             }
         });
         if taken {
-            self.store_offer(lacking.or(too_long).or(too_short), conf, out);
+            self.store_offer(lacking.or(too_long), conf, out);
         }
     }
 
@@ -188,9 +174,7 @@ impl Engine {
             let next = joined.state.accept(&joined.conf, &newer.text);
             let conf = newer.clone();
             let name = self.name_of(self.me);
-            if joined.state.supports(Feature::InterruptedOffers)
-                && let Some((why, _)) = next.as_ref().ok().and_then(|next| self.outlasts_wait(next))
-            {
+            if let Some((why, _)) = next.as_ref().ok().and_then(|next| self.outlasts_wait(next)) {
                 self.is_newer_deferred = true;
                 let version = conf.version;
                 let node = &name;

@@ -2,7 +2,6 @@
 
 use model::attributes::{AttributeChange, Scope};
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::NodeId;
 use model::sentence;
 use model::sentence::Sentence;
@@ -11,9 +10,6 @@ use crate::state::replicated::ReplicatedState;
 
 impl ReplicatedState {
     pub(crate) fn fold_attribute(&mut self, conf: &Conf, change: &AttributeChange) -> Result<(), Sentence> {
-        if !self.supports(Feature::Promotion) {
-            return Err(sentence!("a member runs an older release, which does not support attributes"));
-        }
         if let Scope::Boot(name) | Scope::Node(name) = &change.scope
             && conf.node(name).is_none()
         {

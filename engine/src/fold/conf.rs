@@ -7,7 +7,6 @@ use model::agents::footprint::FootprintItem;
 use model::conf::changes::renames;
 use model::conf::services::start_order::start_order;
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{ConfVersion, NodeId, ServiceName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
@@ -67,7 +66,7 @@ impl ReplicatedState {
     /// A node may have left or been lost since the offer was accepted. If it has not saved the new version, it
     /// continues to take over services without fencing by the present one, so these must not change.
     pub(crate) fn drop_offer_beside_unfenced_node(&mut self, conf: &Conf, folded: &mut FoldEffects) {
-        let Some(offer) = self.offer.as_ref().filter(|_| self.supports(Feature::WithoutFencing)) else { return };
+        let Some(offer) = &self.offer else { return };
         let is_saved_by_lost = self.lost.keys().all(|node| offer.stored_by.contains(node));
         if is_saved_by_lost && conf.services_without_fencing().next().is_none() {
             return;
@@ -120,13 +119,9 @@ impl ReplicatedState {
 
     /// Records the resources that the new configuration removes from services with an owner.
     fn note_leftovers(&mut self, before: &Conf, conf: &Conf) {
-        if !self.supports(Feature::SharedResources) {
-            return;
-        }
         self.forget_left_servers(|name, server| {
             conf.service(name).into_iter().flat_map(start_order).flat_map(held).any(|thing| thing == *server)
         });
-        let knows_servers = self.supports(Feature::LeftoverServers);
         let shared = LazyCell::new(|| shared_things(before));
         for service in &before.services {
             let now = conf.service(&service.name);
@@ -135,7 +130,7 @@ impl ReplicatedState {
                 continue;
             }
             let mut left = left(service, now, self.conf.version);
-            left.retain(|left| left.thing.is_for_one_node() || (knows_servers && !shared.contains(&left.thing)));
+            left.retain(|left| left.thing.is_for_one_node() || !shared.contains(&left.thing));
             if !left.is_empty() {
                 let known = self.leftovers.entry(service.name.clone()).or_default();
                 known.retain(|known| left.iter().all(|left| left.thing != known.thing));
@@ -144,8 +139,8 @@ impl ReplicatedState {
         }
     }
 
-    /// For servers that their service has again, and for a joining member of an older release.
-    pub(crate) fn forget_left_servers(&mut self, concerns: impl Fn(&ServiceName, &FootprintItem) -> bool) {
+    /// For servers that their service has again.
+    fn forget_left_servers(&mut self, concerns: impl Fn(&ServiceName, &FootprintItem) -> bool) {
         self.leftovers.retain(|service, known| {
             known.retain(|left| left.thing.is_for_one_node() || !concerns(service, &left.thing));
             !known.is_empty()
@@ -157,7 +152,6 @@ impl ReplicatedState {
         let has_returned = |name: &ServiceName, record: &ServiceRecord| {
             (record.state, record.stop.after) == (ServiceState::Stopping, AfterStop::Removed)
                 && conf.service(name).is_some_and(|service| service.autostart)
-                && self.supports(Feature::RequestGoals)
         };
         for name in self.services.select(has_returned) {
             let Some(mut record) = self.services.get_mut(&name) else { continue };

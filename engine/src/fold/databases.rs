@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use model::conf::services::databases::{ELEMENT, ReplicationMode};
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{NodeId, ResourceName, ServiceName, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence;
@@ -42,17 +41,13 @@ impl ReplicatedState {
         at: Time,
         conf: &Conf,
         from: NodeId,
-        (database, mut news): (&str, DatabaseMessage),
+        (database, news): (&str, DatabaseMessage),
         folded: &mut FoldEffects,
     ) {
         let has_it = |name: &&ServiceName| self.database(conf, name).is_some_and(|it| it.replication.name == database);
         let Some(service) = conf.services_with_database().iter().find(has_it) else { return };
-        if !self.supports(Feature::StrayCopies) {
-            news.forget_strays();
-        }
-        let compares_lineages = self.supports(Feature::DataIdentity);
         self.change_database((at, conf, service), folded, |replication, step| match news {
-            DatabaseMessage::Disk(saved) => replication.note_disk(from, saved, compares_lineages),
+            DatabaseMessage::Disk(saved) => replication.note_disk(from, saved),
             DatabaseMessage::Saved { roster, failed } if replication.roster.as_ref() == Some(&roster) => {
                 replication.saved_by.insert(from, failed.is_none());
                 if let Some(why) = failed {
@@ -79,16 +74,6 @@ impl ReplicatedState {
                 replication.disks.remove(&node);
                 replication.saved_by.remove(&node);
                 replication.reports.remove(&node);
-            }
-        }
-    }
-
-    /// For a joining member of an older release, which knows neither the request `start-empty` nor its effect.
-    pub(crate) fn forget_chosen_data(&mut self, conf: &Conf) {
-        self.requests.retain(|record| !matches!(record.command, Command::StartEmpty { .. }));
-        for name in conf.services_with_database() {
-            if let Some(replication) = self.services.get_mut(name).as_mut().and_then(|it| it.database.as_mut()) {
-                replication.vacancy.iter_mut().for_each(|vacancy| vacancy.first_data = None);
             }
         }
     }
@@ -313,17 +298,6 @@ impl ReplicatedState {
     }
 }
 
-impl DatabaseMessage {
-    /// Makes the message equal to what an older member reads.
-    fn forget_strays(&mut self) {
-        match self {
-            Self::Disk(saved) => saved.iter_mut().for_each(|saved| saved.roster.timeline = None),
-            Self::Saved { roster, .. } => roster.timeline = None,
-            Self::Copy(report) => report.observation.forget_strays(),
-        }
-    }
-}
-
 /// Each consequence removes its own cause, so one change has only a few. The rest would follow with the next change.
 const CONSEQUENCES_MAX: usize = 32;
 
@@ -331,8 +305,6 @@ const CONSEQUENCES_MAX: usize = 32;
 enum Consequence {
     /// Nodes that are no longer members have reports.
     Departure,
-    /// A member lacks `Feature::StrayCopies`.
-    OlderMember,
     /// The new value of `PrimaryVacancy::timeline`.
     Timeline(Option<Timeline>),
     /// The primary has failed.
@@ -360,11 +332,9 @@ impl Consequence {
     fn next(view: DatabaseView<'_>) -> Option<(Time, Self)> {
         let replication = view.replication;
         let mut nodes = replication.disks.keys().chain(replication.reports.keys());
-        let timeline = replication.timeline_to_keep().filter(|_| view.state.supports(Feature::KeptTimeline));
+        let timeline = replication.timeline_to_keep();
         let consequence = if nodes.any(|node| !view.state.members.contains_key(node)) {
             Some(Self::Departure)
-        } else if !view.state.supports(Feature::StrayCopies) && replication.tracks_strays() {
-            Some(Self::OlderMember)
         } else if replication.vacancy.as_ref().is_some_and(|vacancy| vacancy.timeline != timeline) {
             Some(Self::Timeline(timeline))
         } else {
@@ -415,7 +385,7 @@ impl Consequence {
             let takeover = || view.source().filter(|_| view.doubts_roster().is_none()).map(Self::Takeover);
             return view.node_with_outdated_roster().map(Self::OutdatedRoster).or_else(takeover);
         };
-        if let Some(term) = view.replication.term_of_sole().filter(|_| view.state.supports(Feature::LostRosters)) {
+        if let Some(term) = view.replication.term_of_sole() {
             return Some(Self::SoleTerm(term));
         }
         if !view.replication.is_in_force {
@@ -435,7 +405,6 @@ impl Replication {
                 self.reports.retain(|node, _| members.contains(node));
                 self.erasures.retain(|node, _| members.contains(node));
             }
-            Consequence::OlderMember => self.forget_strays(),
             Consequence::Timeline(timeline) => self.vacancy.iter_mut().for_each(|vacancy| vacancy.timeline = timeline),
             Consequence::Crash(_) => {
                 self.vacancy = Some(PrimaryVacancy { has_crashed: true, ..PrimaryVacancy::default() })
@@ -568,17 +537,17 @@ impl Replication {
         self.vacancy.iter_mut().for_each(|vacancy| vacancy.accepts_loss = true);
     }
 
-    fn note_disk(&mut self, from: NodeId, saved: Option<SavedRoster>, compares_lineages: bool) {
+    fn note_disk(&mut self, from: NodeId, saved: Option<SavedRoster>) {
         if let (Some(mut roster), Some(SavedRoster { roster: theirs, is_sole })) = (self.roster.clone(), &saved) {
             // An operator has made that node continue without this cluster.
             let has_parted = theirs.version.forced > roster.version.forced;
-            let is_sole = *is_sole && (theirs.lineage == roster.lineage || !compares_lineages);
+            let is_sole = *is_sole && theirs.lineage == roster.lineage;
             if has_parted || theirs.round > roster.round {
                 roster.round = roster.round.max(theirs.round).saturating_add(1);
                 roster.version.forced = roster.version.forced.max(theirs.version.forced);
                 let leads = from == roster.primary && self.vacancy.is_none();
                 // Before the first promotion, data of another lineage is kept anyway, and may be the recorded data.
-                let is_unrelated = compares_lineages && roster.term == 0 && theirs.lineage != roster.lineage;
+                let is_unrelated = roster.term == 0 && theirs.lineage != roster.lineage;
                 roster.doubtful.extend((has_parted && !leads && !is_unrelated).then_some(from));
                 // It may have started terms without the others.
                 roster.timeline.take_if(|_| from == roster.primary);

@@ -1,7 +1,6 @@
 //! Applies lawful decisions and reports of owners, and their consequences: finished requests, removed services.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{NodeId, RequestId, ServiceName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
@@ -115,9 +114,8 @@ impl ReplicatedState {
         folded: &mut FoldEffects,
         step: impl FnOnce(&mut ServiceRecord, &mut Step<'_>),
     ) {
-        let protocol = self.protocol();
         if let Some(mut record) = self.services.get_mut(service) {
-            step(&mut record, &mut Step { at, conf, service, protocol, folded });
+            step(&mut record, &mut Step { at, conf, service, folded });
         }
     }
 
@@ -126,9 +124,8 @@ impl ReplicatedState {
         let is_current = self.members.get(&from).is_some_and(|member| member.incarnation == report.incarnation);
         let is_known = |id: NodeId| self.members.contains_key(&id) || self.lost.contains_key(&id);
         let stops_again = self.stops_failed_again(from);
-        let protocol = self.protocol();
         let Some(mut record) = self.services.get_mut(&report.service) else { return };
-        let step = &mut Step { at: report.at, conf, service: &report.service, protocol, folded };
+        let step = &mut Step { at: report.at, conf, service: &report.service, folded };
         if let ReportOutcome::StopFailed { failure } = &report.outcome
             && is_current
             && record.owner != Some(from)
@@ -154,7 +151,7 @@ impl ReplicatedState {
             }
             (ReportOutcome::Migrated, ServiceState::Migrating) if record.migration.arriving.is_some() => {
                 let is_lost = record.migration.arriving.is_some_and(|to| self.lost.contains_key(&to));
-                record.migration.may_outlive_loss = is_lost && step.supports(Feature::FencedBoot);
+                record.migration.may_outlive_loss = is_lost;
                 record.migrated(step, is_known);
             }
             (ReportOutcome::MigrationFailed { failure }, ServiceState::Migrating) => {
@@ -224,12 +221,7 @@ impl ReplicatedState {
         let Some(order) = order else { return };
         let code = if order.wants_down() { ResultCode::Success } else { ResultCode::NoService };
         let outcome = Outcome { code, owner: None, text: "it was removed from the configuration".to_owned() };
-        if self.supports(Feature::RemovedOutcome) {
-            self.finish(&order.request.id, outcome, folded);
-        } else {
-            // The client gets its result, but the state must stay the same as on older members.
-            folded.finished.push((order.request.id, outcome));
-        }
+        self.finish(&order.request.id, outcome, folded);
     }
 
     /// A request has finished: retries now get this result.

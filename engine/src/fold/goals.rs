@@ -4,7 +4,6 @@
 //! `copies` judges the requests of services without an owner, and `resource_failures` a convalesce request.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::NodeName;
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::status::Command;
@@ -48,16 +47,9 @@ impl ServiceRecord {
         let Some(progress) = self.order.as_ref().map(|order| self.progress(order, step.conf)) else { return };
         let owner = self.owner.filter(|_| self.state == ServiceState::Started);
         let Some(order) = &mut self.order else { return };
-        // Older members end it here, and all must have the same state.
-        let continues = match order.request.command {
-            Command::Migrate { .. } => step.supports(Feature::MigrationTarget),
-            _ => step.supports(Feature::RequestGoals),
-        };
-        if progress == GoalProgress::NotAttempted && continues {
+        if progress == GoalProgress::NotAttempted {
             order.begun = false;
-            if step.supports(Feature::RequestGoals) {
-                order.owner_before = self.owner;
-            }
+            order.owner_before = self.owner;
             return;
         }
         let has_stayed = matches!(order.request.command, Command::Relocate { .. })
@@ -69,8 +61,7 @@ impl ServiceRecord {
 
     /// The service has stopped and starts again. Whatever the stop was for, the request selects the next node.
     pub(crate) fn aim_at_goal(&mut self, step: &Step<'_>) {
-        let is_first_attempt = self.round.tried.is_empty() && step.supports(Feature::RequestGoals);
-        let Some(order) = self.order.as_ref().filter(|_| is_first_attempt) else { return };
+        let Some(order) = self.order.as_ref().filter(|_| self.round.tried.is_empty()) else { return };
         let from = order.owner_before.or(self.last_owner);
         self.round.prefer = match &order.request.command {
             Command::Relocate { to: Some(to), .. } => step.conf.node(to).map(|node| node.id),
@@ -88,7 +79,7 @@ impl ServiceRecord {
             Some(Command::Disable { .. }) => true,
             _ => self.state != ServiceState::Failed,
         };
-        if !continues || !step.supports(Feature::RequestGoals) {
+        if !continues {
             let owner = self.owner.filter(|_| self.state == ServiceState::Started);
             self.end_order(step.folded, code, owner.map(|node| step.name_of(node)), text);
         }

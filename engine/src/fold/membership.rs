@@ -1,22 +1,19 @@
 //! Forming the shared state, and nodes that join, leave, fail or return.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use model::attributes::Attributes;
 use model::conf::types::{Conf, Service};
-use model::feature::Feature;
 use model::ids::{ConfVersion, NodeId, ServiceName, Time};
 use model::placement::level;
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
-use model::status::{FactDetail, FactKind, FactSeverity, FenceConfirmationKind, Placement, Reason, Subject};
+use model::status::{FactDetail, FactKind, FactSeverity, FenceConfirmationKind, Outcome, Reason, Subject};
 
-use crate::fold::requests::is_about_database;
-use crate::fold::step::{FoldEffects, Step, done};
+use crate::fold::step::{FoldEffects, Step};
 use crate::hash::Fnv;
 use crate::message::Hello;
 use crate::state::fencing::losses::LostNode;
-use crate::state::fencing::watchdogs::WatchdogPromise;
 use crate::state::migration::can_migrate;
 use crate::state::placement::{eligible_nodes, situation};
 use crate::state::power_off::PowerOff;
@@ -63,7 +60,7 @@ impl ReplicatedState {
             by_hand: BTreeMap::new(),
             watchdogs: BTreeMap::new(),
             proofs: intents.proofs.clone(),
-            doubts: BTreeMap::new(),
+            doubts: intents.doubts.clone(),
             attributes: Attributes::default(),
             conf_conflict: None,
             is_alone,
@@ -81,20 +78,13 @@ impl ReplicatedState {
         for (&id, hello) in hellos.iter().filter(|(id, _)| conf.node_by_id(**id).is_some()) {
             state.members.insert(id, Member::from_hello(hello, true));
         }
-        if state.supports(Feature::FenceDoubts) {
-            state.doubts = intents.doubts.clone();
-        }
-        if state.supports(Feature::Promotion) {
-            state.attributes.kept = intents.attributes.clone();
-        }
+        state.attributes.kept = intents.attributes.clone();
         for node in conf.nodes.iter().filter(|node| !state.members.contains_key(&node.id)) {
             state.lost.insert(node.id, LostNode::new(None, true, Some(at), state.conf.version));
         }
         state.adopt_running(at, conf, |_, name, _| !is_alone || conf.skips_fencing(name), folded);
         state.match_databases(conf);
-        if state.supports(Feature::LostRosters) {
-            state.expect_rosters(conf, &conf.nodes.iter().map(|node| node.id).collect());
-        }
+        state.expect_rosters(conf, &conf.nodes.iter().map(|node| node.id).collect());
         state.branch = next_branch(Branch(state.history), view, &state.members);
         let nodes = names(conf, state.members.keys().copied());
         let (severity, text) = if is_alone {
@@ -232,13 +222,12 @@ impl ReplicatedState {
     /// Like `note_newcomer`, for some services.
     pub(crate) fn note_better_node(&mut self, conf: &Conf, node: NodeId, concerns: impl Fn(&Service) -> bool) {
         let eligible_nodes = eligible_nodes(self);
-        let remembers = self.supports(Feature::LateFailback);
         let is_better = |name: &ServiceName, record: &ServiceRecord| {
             let Some(service) = conf.service(name).filter(|service| concerns(service)) else { return false };
             // Its next node may be chosen already. `keep_newcomers` compares the two.
             let is_moving =
                 matches!(record.state, ServiceState::Stopping | ServiceState::Recoverable | ServiceState::Recovering);
-            (is_moving && remembers) || self.is_better_node(conf, (service, record), node, &eligible_nodes)
+            is_moving || self.is_better_node(conf, (service, record), node, &eligible_nodes)
         };
         for name in self.services.select(is_better) {
             if let Some(mut record) = self.services.get_mut(&name) {
@@ -291,19 +280,12 @@ impl ReplicatedState {
         if conf.node_by_id(from).is_none() || self.is_being_taken_out(from) {
             return false;
         }
-        if self.lacks(conf, hello.protocol).is_some() {
+        if self.refuses_release(conf, hello.protocol) {
             self.turn_away(at, conf, from, hello, folded);
             return false;
         }
-        // A member of an older release would not understand the result of a migration in progress. It repeats its hello
-        // soon.
-        let migrates =
-            |record: &ServiceRecord| record.migration.arriving.is_some() || record.state == ServiceState::Migrating;
-        if !Feature::Migration.is_in(hello.protocol) && self.services.values().any(migrates) {
-            return false;
-        }
         let is_unseen = self.lost.get(&from).is_some_and(|lost| lost.boot.is_none());
-        let rejoin = hello.rejoin.filter(|_| self.supports(Feature::MergedHalves) && !self.members.contains_key(&from));
+        let rejoin = hello.rejoin.filter(|_| !self.members.contains_key(&from));
         if let Some(lost) = self.lost.get(&from) {
             let rebooted = lost.boot.as_ref().is_some_and(|boot| *boot != hello.boot);
             if rebooted {
@@ -341,75 +323,7 @@ impl ReplicatedState {
         if let Some(rejoin) = rejoin {
             self.fold_rejoin(conf, (from, hello), rejoin, is_unseen, folded);
         }
-        if self.supports(Feature::WithoutFencing) {
-            self.note_returned_holder(conf, from, hello, folded);
-        } else {
-            self.forget_reasons(Feature::WithoutFencing);
-        }
-        if !self.supports(Feature::MergedHalves) {
-            self.forget_splits();
-        }
-        if !self.supports(Feature::ExpectedGuests) {
-            self.forget_confirmations();
-        }
-        if !self.supports(Feature::RecoveryPauses) {
-            self.forget_all_early_failures();
-        }
-        if !self.supports(Feature::SharedResources) {
-            // The node's release does not support this, and all members must reach the same decision.
-            self.leftovers.clear();
-        }
-        if !self.supports(Feature::LeftoverServers) {
-            self.forget_left_servers(|_, _| true);
-        }
-        if !self.supports(Feature::PreparedMove) {
-            self.forget_all_preparations();
-        }
-        if !self.supports(Feature::ReadyCopies) {
-            self.forget_copies(None);
-        }
-        if !self.supports(Feature::FenceByHand) {
-            self.by_hand.clear();
-        }
-        if !self.supports(Feature::UnstoppedOwner) {
-            self.forget_stuck(at, conf, folded);
-        }
-        if !self.supports(Feature::StartRetry) {
-            self.forget_retries();
-        }
-        if !self.supports(Feature::PlacementRules) {
-            self.forget_reasons(Feature::PlacementRules);
-        }
-        if !self.supports(Feature::DataIdentity) {
-            self.forget_reasons(Feature::DataIdentity);
-            self.forget_chosen_data(conf);
-        }
-        if !self.supports(Feature::Databases) {
-            self.forget_reasons(Feature::Databases);
-            self.requests.retain(|record| !is_about_database(&record.command));
-        }
-        if !self.supports(Feature::Promotion) {
-            self.forget_reasons(Feature::Promotion);
-            self.attributes = Attributes::default();
-        }
-        if !self.supports(Feature::RecoveryMoves) {
-            self.forget_recovery_moves();
-        }
-        if !self.supports(Feature::FenceDoubts) {
-            self.forget_doubts();
-        }
-        if !self.supports(Feature::GuestFencing) {
-            self.forget_guests_and_votes();
-        }
-        if !self.supports(Feature::ShortCountdown) {
-            self.watchdogs.values_mut().for_each(WatchdogPromise::forget_short_countdown);
-        }
-        if !self.supports(Feature::LostRosters) {
-            self.expect_rosters(conf, &BTreeSet::new());
-        }
-        if !self.supports(Feature::Renaming) {
-            self.renamed.clear();
-        }
+        self.note_returned_holder(conf, from, hello, folded);
         true
     }
 
@@ -439,32 +353,13 @@ impl ReplicatedState {
         }
     }
 
-    /// For a joining member of an older release, which could not read these reasons. cluster.conf no longer uses the
-    /// feature.
-    fn forget_reasons(&mut self, feature: Feature) {
-        let version = self.conf.version;
-        for name in self.services.select(|_, record| feature_of(&record.reason) == Some(feature)) {
-            if let Some(mut record) = self.services.get_mut(&name) {
-                record.reason = Reason::ConfChanged { version };
-            }
-        }
-    }
-
-    /// For a joining member of an older release, in which a disabled service has no owner.
-    fn forget_stuck(&mut self, at: Time, conf: &Conf, folded: &mut FoldEffects) {
-        for service in self.services.select(|_, record| record.is_stuck()) {
-            self.step(at, conf, &service, folded, |record, step| record.release(step));
-        }
-    }
-
     /// Services that a node owns and reports as completely running stay there; services that it owns but does not run
     /// completely are recovered.
     fn settle_claims(&mut self, at: Time, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut FoldEffects) {
         let is_known = |id: NodeId| self.members.contains_key(&id) || self.lost.contains_key(&id);
-        let protocol = self.protocol();
         for service in &self.owned_by(node).cloned().collect::<Vec<_>>() {
             let Some(mut record) = self.services.get_mut(service) else { continue };
-            let step = &mut Step { at, conf, service, protocol, folded };
+            let step = &mut Step { at, conf, service, folded };
             if record.state == ServiceState::Failed || record.is_stuck() {
                 // Law 4: a restart of the daemon stops no service.
                 continue;
@@ -490,7 +385,7 @@ impl ReplicatedState {
                 let was_starting = record.state != ServiceState::Started;
                 let reason = record.reason.clone();
                 record.take_over(at, conf, node);
-                if hello.rejoin.is_some() && step.supports(Feature::MergedHalves) {
+                if hello.rejoin.is_some() {
                     // Its daemon has not restarted.
                     record.reason = reason;
                 }
@@ -517,12 +412,9 @@ impl ReplicatedState {
             (FactSeverity::Warning, sentence!("{name} reconnected; no fencing needed", name))
         };
         folded.fact(at, Subject::Node(name.clone()), severity, FactKind::NodeForgiven, text, None);
-        let mut outcome = done(None);
-        if self.supports(Feature::RequestGoals) {
-            // Its earlier boot is unknown, so nothing shows whether it was switched off.
-            outcome.code = ResultCode::Warning;
-            outcome.text = sentence!("{name} joined the cluster before its fencing was confirmed", name).text();
-        }
+        // Its earlier boot is unknown, so nothing shows whether it was switched off.
+        let text = sentence!("{name} joined the cluster before its fencing was confirmed", name).text();
+        let outcome = Outcome { code: ResultCode::Warning, owner: None, text };
         self.finish_fence_requests(&name, &outcome, folded);
     }
 
@@ -535,9 +427,6 @@ impl ReplicatedState {
         incarnation: Incarnation,
         folded: &mut FoldEffects,
     ) {
-        if !self.supports(Feature::AnnouncedRestart) {
-            return;
-        }
         let Some(member) = self.members.get_mut(&from).filter(|member| member.incarnation == incarnation) else {
             return;
         };
@@ -613,74 +502,4 @@ fn next_branch(branch: Branch, view: ViewTag, members: &BTreeMap<NodeId, Member>
         hash.write(member.incarnation.0);
     }
     Branch(hash.finish())
-}
-
-/// The feature that a release needs to read a reason.
-fn feature_of(reason: &Reason) -> Option<Feature> {
-    match reason {
-        Reason::Placed { placement: Placement::Together | Placement::Prefer | Placement::Apart, .. }
-        | Reason::Excluded { .. }
-        | Reason::After { .. } => Some(Feature::PlacementRules),
-        Reason::Placed { placement: Placement::Promotion, .. } | Reason::Demoted { .. } => Some(Feature::Promotion),
-        Reason::WithoutFencing { .. } => Some(Feature::WithoutFencing),
-        Reason::Placed { because, .. } => feature_of(because),
-        Reason::Database { why } if why.has_no_data() => Some(Feature::DataIdentity),
-        Reason::Database { .. } => Some(Feature::Databases),
-        other => other.is_move_by_rule().then_some(Feature::PlacementRules),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use model::ids::{BootId, RequestId};
-    use model::status::{Command, DatabaseReason};
-
-    use super::*;
-    use crate::state::replicated::RequestRecord;
-
-    const CONF: &str = "<cluster name='c' config_version='1'><clusternodes><clusternode name='n1' nodeid='1'/>\
-        <clusternode name='n2' nodeid='2'/></clusternodes><rm><service name='db'/></rm></cluster>";
-
-    fn hello(protocol: u8) -> Hello {
-        Hello {
-            nonce: 1,
-            at: Time(0),
-            view: ViewTag(0),
-            incarnation: Incarnation(1),
-            boot: BootId::default(),
-            protocol,
-            state: None,
-            claims: BTreeMap::new(),
-            instances: BTreeMap::new(),
-            conf: None,
-            withheld_conf: None,
-            intents: None,
-            partition: None,
-            rejoin: None,
-        }
-    }
-
-    #[test]
-    fn traces_of_a_removed_database_are_forgotten_only_for_an_older_member() {
-        for (protocol, is_kept) in [(8, true), (7, false)] {
-            let (conf, folded) = (model::conf::load_view(CONF).unwrap(), &mut FoldEffects::default());
-            let text = ConfText { version: conf.version, digest: model::conf::digest(CONF), text: CONF.into() };
-            let mut state = ReplicatedState::found(
-                Time(0),
-                &conf,
-                text,
-                (ViewTag(0), false),
-                &[(NodeId(1), hello(8))].into(),
-                folded,
-            );
-            let service = ServiceName::parse("db");
-            state.services.get_mut(&service).unwrap().reason =
-                Reason::Database { why: DatabaseReason::NoCurrentCopy { commits_wait: false } };
-            let command = Command::AcceptLoss { service };
-            state.requests.push(RequestRecord { id: RequestId("1".into()), command, refused: None, outcome: None });
-            assert!(state.fold_hello(Time(0), &conf, NodeId(2), &hello(protocol), folded));
-            let snapshot = serde_json::to_string(&state).unwrap();
-            assert_eq!([snapshot.contains("no-current-copy"), snapshot.contains("accept-loss")], [is_kept; 2]);
-        }
-    }
 }

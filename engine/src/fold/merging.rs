@@ -2,7 +2,6 @@
 //! (decisions.md#the-two-sides-of-a-split-merge). `engine::membership::merging` has chosen that history.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{NodeId, ServiceName};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
@@ -40,7 +39,7 @@ impl ReplicatedState {
 
     /// An operator has disabled services of the node on its side of the split. They must not be recovered.
     pub(super) fn keep_disabled(&mut self, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut FoldEffects) {
-        let has_new_intents = hello.rejoin.is_some_and(|it| it.has_new_intents) && self.supports(Feature::MergedHalves);
+        let has_new_intents = hello.rejoin.is_some_and(|it| it.has_new_intents);
         let Some(intents) = hello.intents.as_ref().filter(|_| has_new_intents) else { return };
         for name in self.owned_by(node).cloned().collect::<Vec<_>>() {
             let intent = conf.service(&name).and_then(|service| intents.services.get(service.instance()));
@@ -114,15 +113,5 @@ impl ReplicatedState {
     /// A configuration has become active. Any other one than the two of the split is an operator's choice.
     pub(super) fn resolve_conf_conflict(&mut self) {
         self.conf_conflict.take_if(|conflict| conflict.versions.iter().all(|it| it.digest != self.conf.digest));
-    }
-
-    /// For a joining member of an older release.
-    pub(super) fn forget_splits(&mut self) {
-        self.conf_conflict = None;
-        for name in self.services.select(|_, record| record.pause.split_brain_with.is_some()) {
-            if let Some(mut record) = self.services.get_mut(&name) {
-                record.pause.split_brain_with = None;
-            }
-        }
     }
 }

@@ -3,7 +3,6 @@
 
 use model::admission::{Admission, AdmissionState};
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{NodeId, NodeName, ServiceName, Time};
 use model::placement::is_allowed;
 use model::placement::rules::Veto;
@@ -105,9 +104,9 @@ impl ReplicatedState {
     fn admit(&self, conf: &Conf, from: NodeId, command: &Command) -> RequestDisposition {
         let Some(service) = command.service() else { return self.admit_cluster_command(conf, command) };
         // A service that failed to stop before it was removed from cluster.conf can still be disabled; otherwise it
-        // would never be removed. A frozen one must be unfrozen first, which older releases refuse.
-        let unfreezes = matches!(command, Command::Unfreeze { .. }) && self.supports(Feature::UnstoppedOwner);
-        let gone = conf.service(service).is_none() && !matches!(command, Command::Disable { .. }) && !unfreezes;
+        // would never be removed. A frozen one must be unfrozen first.
+        let gone =
+            conf.service(service).is_none() && !matches!(command, Command::Disable { .. } | Command::Unfreeze { .. });
         let Some(record) = self.services.get(service).filter(|_| !gone) else {
             return refuse(ResultCode::NoService, sentence!("{service} is not in cluster.conf", service));
         };
@@ -120,12 +119,7 @@ impl ReplicatedState {
             record.state == ServiceState::Started && matches!(command, Command::Migrate { to, .. } if holds(to));
         let has_copies = conf.services_with_copies().contains(service);
         // Copies may still be stopping after an earlier request, or may have failed to.
-        let may_run = has_copies
-            && self.supports(Feature::RequestGoals)
-            && (!record.copies.nodes.is_empty() || self.has_unknown_copy(conf, service));
-        // Older members accept these despite a failed stop or a lock, and all must have the same state.
-        let is_lenient =
-            matches!(command, Command::Stop { .. } | Command::Restart { .. }) && !self.supports(Feature::RequestGoals);
+        let may_run = has_copies && (!record.copies.nodes.is_empty() || self.has_unknown_copy(conf, service));
         let standing = AdmissionState {
             state: record.state,
             is_frozen: record.frozen,
@@ -133,19 +127,19 @@ impl ReplicatedState {
             // A stop request cancels the next attempt.
             is_parked: record.pause.parked && record.next_attempt().is_none() && !may_run,
             has_copies,
-            is_stuck: (record.is_stuck() || may_run) && !is_lenient,
+            is_stuck: record.is_stuck() || may_run,
             is_held: record.owner.is_some(),
             can_migrate: conf.service(service).is_some_and(can_migrate),
             failure: record.failure.as_ref(),
             request: record.order.as_ref().map(|order| (&order.request.command, order.request.origin.as_str())),
             // A virtual machine that already runs on the target node need not migrate.
-            is_locked: self.locked && !is_there && !is_lenient,
+            is_locked: self.locked && !is_there,
         };
         let ends_down = record.state == ServiceState::Stopping
             && matches!(record.stop.after, AfterStop::Stopped | AfterStop::Disabled | AfterStop::Removed);
         match standing.admit(command) {
             Admission::Accepted => {}
-            Admission::Already(ResultCode::AlreadyRunning) if ends_down && self.supports(Feature::RequestGoals) => {
+            Admission::Already(ResultCode::AlreadyRunning) if ends_down => {
                 let text = sentence!("the service is {state}; wait until it finishes", state = record.state.name());
                 return refuse(ResultCode::TryAgain, text);
             }

@@ -1,7 +1,6 @@
 //! What the placement rules change in the shared state: which services may give way, and `recovery="fence"`.
 
 use model::conf::types::{Conf, Recovery};
-use model::feature::Feature;
 use model::ids::{NodeId, ServiceName, Time};
 use model::placement::constraints::fits_alone;
 use model::placement::is_allowed;
@@ -35,9 +34,7 @@ impl ReplicatedState {
         let Some(partner) = self.services.get(service).filter(|record| !record.round.tried.is_empty()) else { return };
         let tried = partner.round.tried.clone();
         let (seeker, next) = if partner.returns_to().is_some() { (moved, None) } else { (service, Some(to)) };
-        if self.supports(Feature::RecoveryMoves)
-            && let Some(mut record) = self.services.get_mut(seeker)
-        {
+        if let Some(mut record) = self.services.get_mut(seeker) {
             record.moves.searched.extend(tried.into_iter().chain(next));
         }
     }
@@ -60,9 +57,6 @@ impl ReplicatedState {
 
     /// Services whose restricted failover domain has just lost their owner may move to any other node, once.
     pub(crate) fn note_narrowed_domains(&mut self, before: &Conf, conf: &Conf) {
-        if !self.supports(Feature::RecoveryMoves) {
-            return;
-        }
         let is_excluded = |name: &ServiceName, record: &ServiceRecord| {
             let allows = |conf: &Conf| Some(is_allowed(conf, conf.service(name)?, record.owner?));
             (allows(before), allows(conf)) == (Some(true), Some(false))
@@ -71,16 +65,6 @@ impl ReplicatedState {
         for name in self.services.select(is_excluded) {
             if let Some(mut record) = self.services.get_mut(&name) {
                 record.moves.newcomers.extend(&nodes);
-            }
-        }
-    }
-
-    /// For a joining member of an older release.
-    pub(crate) fn forget_recovery_moves(&mut self) {
-        for name in self.services.select(|_, it| it.restarts.immediate > 0 || !it.moves.searched.is_empty()) {
-            if let Some(mut record) = self.services.get_mut(&name) {
-                record.restarts.immediate = 0;
-                record.moves.searched.clear();
             }
         }
     }

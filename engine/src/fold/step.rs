@@ -1,7 +1,6 @@
 //! The context of a change of the shared state, and its results: events, answers, finished requests.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{NodeId, NodeName, RequestId, ServiceName, Time};
 use model::rhel6_text::ResultCode;
 use model::sentence::Sentence;
@@ -53,8 +52,6 @@ pub(crate) struct Step<'a> {
     pub(crate) at: Time,
     pub(crate) conf: &'a Conf,
     pub(crate) service: &'a ServiceName,
-    /// The protocol that every member supports.
-    pub(crate) protocol: u8,
     pub(crate) folded: &'a mut FoldEffects,
 }
 
@@ -62,11 +59,6 @@ impl Step<'_> {
     /// Publishes an event of the service.
     pub(crate) fn fact(&mut self, severity: FactSeverity, kind: FactKind, text: Sentence, reason: Option<Reason>) {
         self.folded.fact(self.at, Subject::Service(self.service.clone()), severity, kind, text, reason);
-    }
-
-    /// Whether every member supports the feature.
-    pub(crate) fn supports(&self, feature: Feature) -> bool {
-        feature.is_in(self.protocol)
     }
 
     pub(crate) fn name_of(&self, node: NodeId) -> NodeName {

@@ -1,7 +1,6 @@
 //! A member reached or lost connectivity targets.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 use model::sentence;
 use model::status::{FactKind, FactSeverity, Subject, TargetStatus};
@@ -20,10 +19,6 @@ impl ReplicatedState {
         changed: &[&TargetStatus],
         folded: &mut FoldEffects,
     ) {
-        // A member of an older release does not support this, and all members must have the same state.
-        if !self.supports(Feature::Connectivity) {
-            return;
-        }
         let name = node_name(conf, from);
         for target in changed {
             let node = &name;

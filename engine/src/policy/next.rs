@@ -32,8 +32,6 @@ pub enum Wait {
     NextAttempt,
     /// Another node with the data or the images.
     Successor,
-    /// The upgrade of an older member.
-    Upgrade,
     /// The report of the node.
     Agents(NodeId),
     Preparation(NodeId),
@@ -118,10 +116,6 @@ impl Wait {
             Self::Successor => {
                 sentence!("waiting until the service's data and any container images are available on another node")
             }
-            Self::Upgrade => sentence!(
-                "a node runs an older release of the cluster software that does not support this operation; \
-                 upgrade that node first"
-            ),
             Self::Agents(node) => sentence!("waiting for the resource agents on {node} to finish", node = name(node)),
             Self::Preparation(node) => {
                 sentence!("waiting for {node} to prepare the service before it moves there", node = name(node))
@@ -172,7 +166,6 @@ impl NextStep {
                 | Wait::Node
                 | Wait::NextAttempt
                 | Wait::Successor
-                | Wait::Upgrade
                 | Wait::FitCopy(..)
         )
     }

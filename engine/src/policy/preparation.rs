@@ -3,7 +3,6 @@
 
 use model::conf::services::overlap::has_overlap;
 use model::conf::types::Service;
-use model::feature::Feature;
 use model::ids::NodeId;
 use model::status::Reason;
 
@@ -24,9 +23,8 @@ impl ServiceView<'_> {
             Decision::Stop { after: AfterStop::Recover, .. } => None,
             _ => return NextStep::Do(decision, reason),
         };
-        let service = self.service.filter(|service| self.state.supports(Feature::PreparedMove) && has_overlap(service));
         // The copies of a `<replicated>` already run.
-        let Some(service) = service.filter(|service| !service.promotes()) else {
+        let Some(service) = self.service.filter(|service| has_overlap(service) && !service.promotes()) else {
             return NextStep::Do(decision, reason);
         };
         match obstacle(self.state, self.conf, self.name, self.record) {

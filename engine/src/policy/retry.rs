@@ -5,7 +5,6 @@
 //! start on the free nodes waits for the occupied ones, and tries the free ones again meanwhile.
 
 use model::conf::types::Service;
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 use model::rhel6_text::ServiceState;
 use model::status::Reason;
@@ -50,7 +49,7 @@ impl ServiceView<'_> {
 
     /// The record without its failed starts, once the pause is over.
     pub(crate) fn record_for_retry(&self, now: Time) -> Option<ServiceRecord> {
-        if !self.record.is_crowded_out() || self.conf.rm.stay_stopped || !self.state.supports(Feature::CrowdedRetry) {
+        if !self.record.is_crowded_out() || self.conf.rm.stay_stopped {
             return None;
         }
         if let Some(retry) = self.record.pause.retry.filter(|retry| retry.at > now) {

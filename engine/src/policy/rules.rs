@@ -4,7 +4,6 @@
 //! A started service queries `Load` only once a rule is broken, so that it is not examined after every event.
 
 use model::conf::types::Service;
-use model::feature::Feature;
 use model::ids::{NodeId, ServiceName, Time};
 use model::placement::constraints::{fits_alone, misfit, standing, unmet_requirement};
 use model::placement::promotion::score;
@@ -188,7 +187,7 @@ impl ServiceView<'_> {
         let conf = self.conf;
         let round = &self.record.round;
         // After a failed move, all return instead.
-        if round.tried.is_empty() || self.record.returns_to().is_some() || !state.supports(Feature::RecoveryMoves) {
+        if round.tried.is_empty() || self.record.returns_to().is_some() {
             return None;
         }
         let is_placed = |other: &&Service| state.position(conf, &other.name) != Position::Nowhere;

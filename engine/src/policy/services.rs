@@ -4,8 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use model::conf::types::{Conf, Service};
-use model::feature::Feature;
-use model::ids::{NodeId, ServiceName, Time};
+use model::ids::{NodeId, NodeName, ServiceName, Time};
 use model::placement::level;
 use model::rhel6_text::ServiceState;
 use model::status::{AddressReason, Command, DatabaseReason, Placement, Reason};
@@ -286,8 +285,8 @@ impl ServiceView<'_> {
 
     fn carry_out_order(&self, service: &Service, owner: NodeId, load: &Load<'_>, now: Time) -> NextStep {
         let Some((order, reason)) = self.record.order.as_ref().zip(self.requested()) else { return NextStep::Rest };
-        if self.record.asked_to_migrate().is_some() {
-            return Wait::Upgrade.unless(self.migrate_order(service, reason));
+        if let Some(to) = self.record.asked_to_migrate() {
+            return NextStep::Do(self.migrate_order(service, to), reason);
         }
         if let Command::Convalesce { .. } = order.request.command {
             return NextStep::Wait(Wait::Agents(owner));
@@ -368,22 +367,16 @@ impl ServiceView<'_> {
     }
 
     /// Carries out an operator's `migrate` request, or declines it if that is no longer possible.
-    fn migrate_order(&self, service: &Service, reason: Reason) -> Option<(Decision, Reason)> {
-        let to = self.record.asked_to_migrate()?;
-        // A member of an older release has joined since and supports neither result: the request waits.
-        if !self.state.supports(Feature::Migration) {
-            return None;
-        }
+    fn migrate_order(&self, service: &Service, to: &NodeName) -> Decision {
         let to = self.conf.node(to).map(|node| node.id);
         let service_name = self.name.clone();
         let epoch = self.record.epoch;
-        let decision = match to {
+        match to {
             Some(to) if self.state.refuse_migration(self.conf, service, to).is_none() => {
                 Decision::Migrate { service: service_name, epoch, to }
             }
             _ => Decision::Decline { service: service_name, epoch },
-        };
-        Some((decision, reason))
+        }
     }
 
     fn after_order(&self, owner: NodeId) -> Option<AfterStop> {
@@ -556,7 +549,6 @@ impl ServiceView<'_> {
         if let Some(wait) = self.await_partners(service, node) {
             return NextStep::Wait(wait);
         }
-        // Released members and consoles do not know the values of `Placement` for placement rules.
         let (placement, ready, targets) = match choice {
             Choice::Given(placement) => (placement, false, None),
             Choice::Only => (Placement::OnlyNode, false, None),

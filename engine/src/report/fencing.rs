@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use model::conf::cluster::watchdog::CorosyncTimes;
 use model::conf::types::{Conf, FenceMethod};
-use model::feature::Feature;
 use model::ids::NodeId;
 use model::status::Reason;
 
@@ -21,7 +20,6 @@ impl Simulation<'_> {
     /// A watchdog that a new configuration adds or changes is expected to work.
     pub(super) fn arm_new_watchdogs(&mut self, before: &Conf) {
         let times = CorosyncTimes::configured(&self.conf);
-        let is_short = self.state.supports(Feature::ShortCountdown);
         for node in &self.conf.nodes {
             let is_new = watchdog_method(before, node.id).is_none()
                 || before.node_by_id(node.id).and_then(|it| it.watchdog()) != node.watchdog();
@@ -30,11 +28,11 @@ impl Simulation<'_> {
             };
             let timeout_ms = settings.timeout_s * 1000;
             let promise = WatchdogPromise {
-                device: WatchdogDevice { timeout_ms, stays_open: is_short, ..WatchdogDevice::default() },
+                device: WatchdogDevice { timeout_ms, stays_open: true, ..WatchdogDevice::default() },
                 lease_ms: times.lease_ms(),
                 stale_vote_ms: None,
                 restarting: false,
-                allows_early_start: is_short,
+                allows_early_start: true,
             };
             self.state.fold_promise(node.id, Some(promise));
         }

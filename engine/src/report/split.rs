@@ -2,7 +2,6 @@
 //! its own copy of the state.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::NodeId;
 
 use crate::engine::Engine;
@@ -51,7 +50,7 @@ impl Engine {
 /// Whether the sides keep their services when they meet again (law 6).
 pub(super) fn sides_merge(sides: &[Simulation<'_>]) -> bool {
     let spares_all = |side: &Simulation<'_>| side.state.lost.keys().all(|node| side.state.is_spared(*node));
-    sides.iter().all(|side| side.state.supports(Feature::MergedHalves) && spares_all(side))
+    sides.iter().all(spares_all)
 }
 
 /// The cluster once the link has returned. A service that has outlasted the split can stop then: with a dependency that
@@ -61,7 +60,7 @@ pub(super) fn after_reunion<'a>(before: &Simulation<'a>, sides: &[Simulation<'a>
         return None;
     }
     let wins = |one: &Simulation<'_>, other: &Simulation<'_>| {
-        wins_by_actions(&one.state.partition()?, &other.state.partition()?)
+        wins_by_actions(&one.state.partition(), &other.state.partition())
     };
     let winner =
         sides.iter().reduce(|first, second| if wins(first, second) == Some(false) { second } else { first })?;

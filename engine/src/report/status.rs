@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
 use model::placement::is_allowed;
 use model::rhel6_text::{ServiceState, shell_word};
@@ -374,7 +373,7 @@ impl Engine {
         let is_everywhere = conf.services_with_copies().contains(name);
         let has_copies = is_everywhere || conf.always_ready_services().contains(name);
         let has_replicas = || conf.service(name).is_some_and(|it| it.promotes() && record.wants_replicas(it));
-        if !has_copies || !(record.is_in_use() || has_replicas()) || !state.supports(Feature::ReadyCopies) {
+        if !has_copies || !(record.is_in_use() || has_replicas()) {
             return Vec::new();
         }
         let nodes = conf.nodes.iter().filter(|node| record.owner != Some(node.id) && is_in_domain(conf, name, node.id));

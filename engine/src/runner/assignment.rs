@@ -67,8 +67,6 @@ pub(crate) struct AssignmentContext<'a> {
     pub(crate) conf: Option<&'a Conf>,
     pub(crate) quorum: LocalQuorum,
     pub(crate) me: model::ids::NodeId,
-    /// The lowest protocol of all members.
-    pub(crate) protocol: u8,
 }
 
 impl<'a> AssignmentContext<'a> {
@@ -76,8 +74,7 @@ impl<'a> AssignmentContext<'a> {
         self.record.is_some_and(|record| record.frozen)
     }
 
-    /// The service is disabled although its stop on this node failed. The state may no longer contain this: with a
-    /// member of an older release, the service has no owner.
+    /// The service is removed, or disabled and without an owner, although its stop on this node failed.
     pub(crate) fn is_given_up(&self) -> bool {
         self.record.is_none_or(|record| {
             let is_free = record.state == ServiceState::Disabled && record.owner.is_none();

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use model::conf::types::{Conf, Service};
-use model::feature::Feature;
 use model::ids::{ConfVersion, NodeId, Time};
 
 use crate::database::{Condition, FirstData, Job, JobId, Observation, Position, Role, Roster, SavedRoster};
@@ -348,7 +347,6 @@ impl LocalCopy {
             term: roster.map_or(0, |roster| roster.term),
             role,
             first_data: view.map_or(FirstData::Any, |view| view.first_data()),
-            has_older_member: here.state.is_some_and(|state| !state.supports(Feature::StrayCopies)),
         };
         if matches!(job.role, Role::Demote | Role::Stop) && roster.is_some_and(|roster| roster.primary == here.me) {
             self.ended_term = Some((job.lineage, job.term));
@@ -407,10 +405,6 @@ impl LocalCopy {
             (report.purpose, &mut report.observation.condition)
         {
             *position = Position::default();
-        }
-        // The report is sent again when the last older member has left.
-        if !view.state.supports(Feature::StrayCopies) {
-            report.observation.forget_strays();
         }
         Some(report)
     }

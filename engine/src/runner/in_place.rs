@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use model::conf::types::Service;
-use model::feature::Feature;
 use model::ids::{Epoch, ResourceName, Time};
 use model::status::{Failure, ResourceState, ResourceStatus};
 
@@ -53,7 +52,6 @@ impl RunningService {
         } else if let Some(record) = ask.record.filter(|_| self.change.is_none()) {
             reports.extend(local.unlisted(epoch, &record.resources));
         }
-        local.parts.may_pause = Feature::RecoveryPauses.is_in(ask.protocol);
         if !ask.is_frozen() && ask.quorum == LocalQuorum::Yes {
             local.parts.resume(now).into_iter().for_each(|restart| self.enqueue(restart));
         }

@@ -60,8 +60,6 @@ pub(crate) struct Parts {
     early: BTreeMap<ResourceName, (Time, u32)>,
     /// When each of the stopped subtrees that are only paused starts again.
     paused: BTreeMap<ResourceName, Time>,
-    /// Every member supports `Feature::RecoveryPauses`.
-    pub(crate) may_pause: bool,
 }
 
 impl Parts {
@@ -95,7 +93,7 @@ impl Parts {
         let early = self.early.get(&part).filter(|(restarted, _)| now.since_ms(*restarted) < EARLY_MS);
         let count = early.map_or(0, |(_, count)| count.saturating_add(1));
         self.early.insert(part.clone(), (now, count));
-        if count <= EARLY_MAX || !is_unlimited || !self.may_pause {
+        if count <= EARLY_MAX || !is_unlimited {
             return FailureEffect::Repair(Repair::Restart(part));
         }
         let pause_ms = retry_pause_ms(count - EARLY_MAX - 1);

@@ -326,14 +326,12 @@ impl Runner {
             Some(_) if grants.waits_for_database(name) => Assignment::Wait,
             Some((state, conf)) => assignment(state, conf, name, me),
         };
-        let protocol = state.map_or(1, |(state, _)| state.protocol());
         let ask = AssignmentContext {
             assignment,
             record: grants.record(name),
             conf: state.map(|(_, conf)| conf),
             quorum,
             me,
-            protocol,
         };
         let had_sequence = entry.work.sequence().is_some();
         let earlier = reports.len();

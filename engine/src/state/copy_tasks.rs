@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use model::conf::types::{Conf, Service};
-use model::feature::Feature;
 use model::ids::{NodeId, ServiceName};
 use model::placement::constraints::{Breach, unmet_requirement};
 use model::rhel6_text::ServiceState;
@@ -57,7 +56,7 @@ impl ReplicatedState {
             };
             let is_wanted = record.owner != Some(node) && is_in_use && self.is_copy_node(conf, name, node);
             let is_wanted = is_wanted && !needs.iter().any(|needed| self.is_copy_going(conf, needed, node));
-            return task(may_start).filter(|_| is_wanted && !exclusive && self.supports(Feature::ReadyCopies));
+            return task(may_start).filter(|_| is_wanted && !exclusive);
         }
         if self.wants_copy(conf, name, node) {
             // Law 2: nothing starts while a lost node is not fenced.
@@ -197,7 +196,6 @@ impl ReplicatedState {
             None => {
                 self.members.get(&node).is_some_and(|member| member.clean)
                     && dependency::missing(self, conf, name).is_some()
-                    && self.supports(Feature::DelayedCopies)
             }
         };
         has_ended || !record.wants_copies() || !is_in_domain(conf, name, node)

@@ -1,7 +1,6 @@
 //! Which services can migrate, and where to.
 
 use model::conf::types::{Conf, Service};
-use model::feature::Feature;
 use model::ids::NodeId;
 use model::rhel6_text::ResultCode;
 use model::sentence;
@@ -25,15 +24,6 @@ impl ReplicatedState {
     ) -> Option<(ResultCode, Sentence)> {
         let name = node_name(conf, to);
         let eligible_nodes = eligible_nodes(self);
-        if !self.supports(Feature::Migration) {
-            return Some((
-                ResultCode::TryAgain,
-                sentence!(
-                    "a node runs an older release of the cluster software that does not support this operation; \
-                     upgrade that node first"
-                ),
-            ));
-        }
         if !eligible_nodes.contains(&to) {
             return Some((
                 ResultCode::NodeDead,

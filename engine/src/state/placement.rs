@@ -6,9 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::agents::footprint::ServiceConflict;
 use model::conf::services::placement::Dimension;
-use model::conf::services::prerequisites;
 use model::conf::types::{Conf, Service};
-use model::feature::Feature;
 use model::ids::{NodeId, ServiceName};
 use model::placement::constraints::{self, SoftRuleScore};
 use model::placement::rules::{self, Veto};
@@ -35,8 +33,6 @@ fn count_demand(used: &mut UsedCapacity, node: NodeId, service: &Service) {
 pub(crate) struct Load<'a> {
     state: &'a ReplicatedState,
     conf: &'a Conf,
-    /// Members of older releases do not compare the files that services use.
-    compares_files: bool,
     /// `None`: connectivity targets do not count.
     reachability: Option<&'a Reachability>,
     /// Decided, but not in the state yet.
@@ -49,11 +45,9 @@ pub(crate) struct Load<'a> {
 
 impl<'a> Load<'a> {
     pub(crate) fn of(state: &'a ReplicatedState, conf: &'a Conf) -> Self {
-        let compares_files = state.supports(Feature::SharedResources);
         Self {
             state,
             conf,
-            compares_files,
             reachability: None,
             added: BTreeMap::new(),
             used: OnceCell::new(),
@@ -62,9 +56,9 @@ impl<'a> Load<'a> {
         }
     }
 
-    /// Adds the connectivity targets that members reach. Members of older releases do not report them.
+    /// Adds the connectivity targets that members reach.
     pub(crate) fn with_reachability(mut self, reachability: &'a Reachability) -> Self {
-        let counts = !self.conf.connectivity.targets.is_empty() && self.state.supports(Feature::Connectivity);
+        let counts = !self.conf.connectivity.targets.is_empty();
         self.reachability = counts.then_some(reachability);
         self
     }
@@ -184,17 +178,12 @@ impl<'a> Load<'a> {
 
     /// Every rule that excludes the node for the service.
     pub(crate) fn vetoes(&self, node: NodeId, service: &'a Service) -> impl Iterator<Item = Veto<'a>> {
-        let vetoes = rules::vetoes(self.conf, service, node, self);
-        vetoes.filter(|veto| self.compares_files || !matches!(veto, Veto::SameFiles(_)))
+        rules::vetoes(self.conf, service, node, self)
     }
 
     /// Why the node cannot run the service; `None`: it can.
     pub(crate) fn veto(&self, node: NodeId, service: &'a Service) -> Option<Veto<'a>> {
-        if self.compares_files {
-            rules::veto(self.conf, service, node, self)
-        } else {
-            self.vetoes(node, service).next()
-        }
+        rules::veto(self.conf, service, node, self)
     }
 }
 
@@ -218,8 +207,7 @@ impl Usage for Load<'_> {
     }
 
     fn attribute(&self, node: NodeId, name: &str) -> Option<&str> {
-        let is_ignored = prerequisites::is_attribute(name) && !self.state.supports(Feature::Prerequisites);
-        self.state.attribute(self.conf, node, name).filter(|_| !is_ignored)
+        self.state.attribute(self.conf, node, name)
     }
 
     fn position(&self, service: &ServiceName) -> Position {

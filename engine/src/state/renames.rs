@@ -2,7 +2,6 @@
 
 use model::conf::changes::renames;
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::ServiceName;
 use model::sentence;
 use model::sentence::Sentence;
@@ -13,7 +12,7 @@ impl ReplicatedState {
     /// A name must not pass from one service to another in one version: a report that is on its way could mean either
     /// of them. Returns the reason and what to do.
     pub(crate) fn blocked_rename(&self, next: &Conf, now: &Conf) -> Option<(Sentence, Sentence)> {
-        let renames = self.supports(Feature::Renaming).then(|| renames::between(now, next))?;
+        let renames = renames::between(now, next);
         renames.iter().find_map(|(old, new)| {
             let why = |name: &ServiceName| {
                 sentence!("cannot rename {old} to {new}: another service has the name {name}", old, new, name)

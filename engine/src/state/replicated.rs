@@ -9,7 +9,7 @@ use model::attributes::Attributes;
 use model::conf::changes::renames::Renames;
 use model::conf::finding::Severity;
 use model::conf::types::Conf;
-use model::feature::Feature;
+use model::feature::OLDEST_PROTOCOL;
 use model::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ServiceName, Time};
 use model::sentence;
 use model::sentence::Sentence;
@@ -152,7 +152,7 @@ impl ReplicatedState {
     /// The lowest protocol of all members. Features that need a higher one are disabled, because that member does not
     /// support them.
     pub(crate) fn protocol(&self) -> u8 {
-        self.members.values().map(|member| member.protocol).min().unwrap_or(1)
+        self.members.values().map(|member| member.protocol).min().unwrap_or(OLDEST_PROTOCOL)
     }
 
     /// The members that have the state.
@@ -165,9 +165,9 @@ impl ReplicatedState {
         self.members_with_state().next()
     }
 
-    /// Whether a node stops its failed services again: it leaves, and every member supports this.
+    /// Whether a node stops its failed services again, because it leaves.
     pub(crate) fn stops_failed_again(&self, node: NodeId) -> bool {
-        self.supports(Feature::RepeatedStop) && self.members.get(&node).is_some_and(|member| member.leaving)
+        self.members.get(&node).is_some_and(|member| member.leaving)
     }
 
     /// The services a node holds.
@@ -194,13 +194,13 @@ impl ReplicatedState {
     /// had as a member cannot: it may own services.
     pub(crate) fn accepts_clean_leave(&self, node: NodeId) -> bool {
         let is_unseen = self.lost.get(&node).is_some_and(|lost| lost.startup && lost.boot.is_none() && !lost.victim);
-        is_unseen && self.supports(Feature::CleanLeaves) && !self.is_fenced_by_hand(node)
+        is_unseen && !self.is_fenced_by_hand(node)
     }
 
     /// Law 6: whether a lost node that returns without a reboot must still be fenced.
     pub(crate) fn stays_victim(&self, node: NodeId) -> bool {
         let is_victim = self.lost.get(&node).is_some_and(|lost| lost.victim && lost.boot.is_some());
-        is_victim && !(self.supports(Feature::MergedHalves) && self.is_spared(node))
+        is_victim && !self.is_spared(node)
     }
 
     /// The last known boot ID of a member or a lost node.
@@ -298,8 +298,7 @@ impl ReplicatedState {
     /// The members that query the hypervisor of a lost node: up to three, because one alone may be cut off from it. Empty
     /// if the node is no guest.
     pub(crate) fn guest_queriers(&self, conf: &Conf, node: NodeId) -> Vec<NodeId> {
-        let is_guest = self.supports(Feature::GuestFencing)
-            && conf.node_by_id(node).is_some_and(|node| !node.hypervisors().is_empty());
+        let is_guest = conf.node_by_id(node).is_some_and(|node| !node.hypervisors().is_empty());
         self.members_with_state().filter(|id| is_guest && *id != node).take(3).collect()
     }
 

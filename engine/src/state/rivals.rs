@@ -3,7 +3,6 @@
 
 use model::agents::footprint::ServiceConflict;
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{NodeId, ServiceName};
 use model::rhel6_text::ServiceState;
 use model::status::Reason;
@@ -20,10 +19,10 @@ pub(crate) fn precedes(state: &ReplicatedState, conf: &Conf, service: &ServiceNa
     known.cloned().or_else(|| removed_resources::rival(&state.leftovers, conf, service))
 }
 
-/// Why a running service could not start again if it stopped. Older members stop it nevertheless.
+/// Why a running service could not start again if it stopped.
 pub(crate) fn prevents_next_start(state: &ReplicatedState, conf: &Conf, service: &ServiceName) -> Option<Reason> {
     let record = state.services.get(service)?;
-    if record.state != ServiceState::Started || record.owner.is_none() || !state.supports(Feature::RequestGoals) {
+    if record.state != ServiceState::Started || record.owner.is_none() {
         return None;
     }
     precedes(state, conf, service).map(|rival| Reason::ExclusiveConflict { rival: Some(rival) })

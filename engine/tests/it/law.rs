@@ -355,7 +355,6 @@ fn watchdog_fences_only_an_armed_victim_after_the_whole_wait() {
     for (was_on, gone_for, broken) in [(false, vec![N1], 2), (true, vec![N1, N2], 2), (false, vec![N1, N2], 0)] {
         let (mut state, guest) =
             (state.clone(), engine::GuestAnswers { was_on, gone_for: BTreeSet::from_iter(gone_for) });
-        state.members.values_mut().for_each(|member| member.protocol = engine::PROTOCOL);
         state.lost.insert(N3, LostNode { guest, ..lost() });
         assert_eq!(rule(&state, guests, u64::MAX), broken, "{:?}", state.lost);
     }
@@ -374,18 +373,16 @@ fn watchdog_fences_only_an_armed_victim_after_the_whole_wait() {
 #[test]
 fn clean_leave_spares_only_a_node_that_has_never_joined_and_is_not_being_fenced() {
     let unseen = || LostNode { startup: true, victim: false, ..lost() };
-    let rule = |lost: LostNode, protocol: u8| {
+    let rule = |lost: LostNode| {
         let mut state = cluster(ServiceState::Stopped, None);
         state.members.remove(&N3);
-        state.members.values_mut().for_each(|member| member.protocol = protocol);
         state.lost.insert(N3, lost);
         broken(&state, Decision::LeftCleanly { node: N3 })
     };
-    assert_eq!(rule(unseen(), engine::PROTOCOL), 0);
-    assert_eq!(rule(unseen(), 11), 2, "an older member would ignore it");
-    assert_eq!(rule(LostNode { victim: true, ..unseen() }, engine::PROTOCOL), 2);
+    assert_eq!(rule(unseen()), 0);
+    assert_eq!(rule(LostNode { victim: true, ..unseen() }), 2);
     let former_member = LostNode { startup: false, boot: Some(BootId("boot".into())), ..unseen() };
-    assert_eq!(rule(former_member, engine::PROTOCOL), 2);
+    assert_eq!(rule(former_member), 2);
 }
 
 /// n1 was promoted, and n2 and n3 are its guarantors.

@@ -2,6 +2,8 @@
 //! succeed at once. The simulator covers faults. Further tests feed single engines message by message, for cases that a
 //! simulation rarely reaches.
 
+mod releases;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use engine::{
@@ -58,6 +60,7 @@ struct Bus {
     /// Other actions that the engines returned.
     wanted: Vec<(NodeId, Action)>,
     founded_by: Vec<NodeId>,
+    messages: Vec<Message>,
     /// Members that reloaded corosync.
     reloaded_by: Vec<NodeId>,
     /// Configurations written to a disk.
@@ -92,6 +95,7 @@ impl Bus {
             output: String::new(),
             wanted: Vec::new(),
             founded_by: Vec::new(),
+            messages: Vec::new(),
             reloaded_by: Vec::new(),
             stored: Vec::new(),
         };
@@ -157,6 +161,7 @@ impl Bus {
                 if matches!(*message, Message::Found { .. }) {
                     self.founded_by.push(node);
                 }
+                self.messages.push((*message).clone());
                 self.everyone(&Event::Delivered { from: node, message });
             }
             Action::RunAgent { id, run } => {
@@ -586,27 +591,6 @@ fn a_node_without_state_ends_at_its_own_goodbye_only() {
 }
 
 #[test]
-fn older_release_sends_and_receives_the_state_in_one_message() {
-    let now = Time(1_000_000);
-    let [(mut one, first), (mut two, second), (_, mut third)] = group(now, |engine| engine.speaking(1).cutting(100));
-    if let Message::Hello(hello) = &mut third {
-        hello.protocol = PROTOCOL;
-    }
-    for (id, hello) in [(1, &first), (2, &second), (3, &third)] {
-        one.handle(now, delivered(id, hello));
-        two.handle(now, delivered(id, hello));
-    }
-    // node3's hello came too late to be listed, so it receives a snapshot.
-    let said = sent(&mut one, now, delivered(1, &found(now, &[&first, &second])));
-    assert!(said.iter().any(|message| matches!(message, Message::Snapshot { .. })), "{said:?}");
-    let text = serde_json::to_string(one.replicated().expect("it has founded")).expect("a state can be written");
-    let Message::Hello(hello) = second else { panic!("it was a hello") };
-    let piece = Message::SnapshotPiece { to: NodeId(2), nonce: hello.nonce, number: 0, count: 1, text };
-    two.handle(now, delivered(1, &piece));
-    assert!(two.replicated().is_none(), "it cannot read pieces");
-}
-
-#[test]
 fn a_state_that_is_not_too_long_travels_in_one_message() {
     let now = Time(1_000_000);
     let [(mut one, first), (_, second), (_, third)] = group(now, |engine| engine);
@@ -879,18 +863,6 @@ fn a_decision_of_another_history_in_the_same_group_is_answered_by_a_hello() {
     // Sent before the membership changed: the histories have been compared since.
     decide.view.0 += 1;
     assert_eq!(multicasts(&bus.ask(2, decided(decide))), Vec::<&Message>::new());
-}
-
-#[test]
-fn a_migration_that_a_member_of_an_older_release_could_not_follow_is_ignored() {
-    for (last, state) in [(1, ServiceState::Started), (PROTOCOL, ServiceState::Migrating)] {
-        let mut bus = Bus::boot_speaking(3, 2, last);
-        let mut decide = decided_stop(&mut bus);
-        let Decision::Stop { service, epoch, .. } = decide.decision.clone() else { panic!("a stop") };
-        decide.decision = Decision::Migrate { service, epoch, to: NodeId(2) };
-        bus.ask(2, decided(decide));
-        assert_eq!(bus.service(2).0, state);
-    }
 }
 
 #[test]

@@ -11,7 +11,6 @@ use model::conf::edit::{Edit, apply_all};
 use model::conf::services::compose::{Application, Images, write_images};
 use model::conf::types::{Conf, Service};
 use model::control_socket::{PutConfResult, SocketRequest};
-use model::feature::Feature;
 use model::ids::ConfVersion;
 use model::rhel6_text::ServiceState;
 use model::status::ClusterStatus;
@@ -41,7 +40,7 @@ pub(super) async fn record(app: &App, (conf, text): (&Conf, &str), status: &Clus
     let found = projects(conf)
         .into_iter()
         .find_map(|(service, it)| Some((due(service, &it.application, status)?, service, it)));
-    let is_free = status.supports(Feature::Deployments) && app.claims.is_free();
+    let is_free = status.has_state() && app.claims.is_free();
     let Some((images, service, project)) = found.filter(|_| is_free) else { return Ok(()) };
     let name = &project.application.project;
     let mut document = Document::parse(text).0;

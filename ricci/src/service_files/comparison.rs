@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use management::wire::service_files::{Programs, file_list, source_command};
 use model::conf::services::service_files::{FileSet, is_within, write_paths};
-use model::feature::Feature;
 use model::ids::NodeName;
 
 use model::sentence;
@@ -128,16 +127,14 @@ pub(super) fn those(found: &[(String, DifferenceKind)], kinds: &[DifferenceKind]
 pub(super) async fn look(ctx: &Context, owner: &NodeName, occasion: ScanTrigger) -> Result<ScanResponse> {
     let evidence = ctx.shown().and_then(|service| service.evidence.as_ref());
     let is_standby = evidence.is_some_and(|evidence| evidence.standbys.iter().any(|standby| standby.node == ctx.me));
-    if !ctx.status.supports(Feature::ServiceFiles) || !is_standby {
+    if !ctx.status.has_state() || !is_standby {
         return Ok(ScanResponse::Fine);
     }
     let (found, mut linked) = Box::pin(with(ctx, owner, None, occasion != ScanTrigger::Routine)).await?;
     let mut paths = those(&found, &[DifferenceKind::Settings, DifferenceKind::OfNode { differs: true }]);
     paths.retain(|path| !is_declared(ctx, path));
-    if paths.is_empty() && ctx.status.supports(Feature::ComparedPrograms) {
+    if paths.is_empty() {
         return Box::pin(look_beyond_settings(ctx, owner, &found)).await;
-    } else if paths.is_empty() {
-        return Ok(ScanResponse::Fine);
     }
     let name = ctx.name.bare();
     let node = &ctx.me;

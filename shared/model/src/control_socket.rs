@@ -84,8 +84,8 @@ pub enum SocketRequest {
     SetAttribute { change: AttributeChange },
     /// Move services away and leave the cluster (`systemctl stop rgmanager`) → `Reply::Done` afterwards.
     Leave,
-    /// All members stop their services and leave → `Reply::Done` at once. Beside a member of an older release, only
-    /// this one leaves. `powers_off`: the machines are switched off next.
+    /// All members stop their services and leave → `Reply::Done` at once. `powers_off`: the machines are switched off
+    /// next.
     StopCluster { powers_off: bool },
 }
 

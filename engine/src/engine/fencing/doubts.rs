@@ -1,15 +1,12 @@
-//! What this member has found out about fence methods. While a member of an older release cannot share the findings,
-//! this member keeps them and acts on them alone.
+//! What this member has found out about fence methods. It acts on a finding alone until the other members have it.
 
 use model::conf::types::FenceMethod;
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 use model::status::Alarm;
 
 use crate::engine::{Engine, EngineOutput};
 use crate::message::Message;
 use crate::state::fencing::doubts::MethodSkipReason;
-use crate::state::replicated::ReplicatedState;
 use crate::types::{Doubt, DoubtCause, MethodFinding};
 
 impl Engine {
@@ -30,7 +27,7 @@ impl Engine {
     pub(in crate::engine) fn send_findings(&mut self, now: Time, out: &mut EngineOutput) {
         let Some(joined) = self.joined.as_ref().filter(|_| !self.findings.is_empty()) else { return };
         self.findings.retain(|_, (_, finding)| joined.state.method_of_finding(&joined.conf, finding).is_some());
-        if !joined.state.supports(Feature::FenceDoubts) || !self.is_quorate() || self.awaits_histories(now) {
+        if !self.is_quorate() || self.awaits_histories(now) {
             return;
         }
         for (at, finding) in self.findings.values() {
@@ -51,9 +48,7 @@ impl Engine {
         if from == self.me {
             self.findings_sent.retain(|sent| sent != finding);
         }
-        let is_shared =
-            |state: &ReplicatedState| state.supports(Feature::FenceDoubts) && state.members.contains_key(&from);
-        if self.replicated().is_some_and(is_shared) {
+        if self.replicated().is_some_and(|state| state.members.contains_key(&from)) {
             self.findings.retain(|_, (_, own)| from != self.me || own != finding);
             self.fold(out, |state, conf, folded| state.fold_finding(at, conf, from, finding, folded));
         }
@@ -74,8 +69,7 @@ impl Engine {
 
     /// The findings that make the doubts about this node's SBD methods agree with the state of its daemon.
     pub fn sbd_findings(&self, is_armed: bool) -> Vec<MethodFinding> {
-        let is_supported = self.replicated().is_some_and(|state| state.supports(Feature::StoppedSbd));
-        let own = self.conf().and_then(|conf| conf.node_by_id(self.me)).filter(|_| is_supported);
+        let own = self.joined.as_ref().and_then(|joined| joined.conf.node_by_id(self.me));
         let cause = (!is_armed).then_some(DoubtCause::STOPPED_SBD);
         let is_outdated = |method: &&FenceMethod| {
             let known = self.doubt(self.me, method).map(|doubt| doubt.cause);

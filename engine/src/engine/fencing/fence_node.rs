@@ -1,6 +1,5 @@
 //! `fence_node` on this node: reports its start and its result to the other members.
 
-use model::feature::Feature;
 use model::ids::{BootId, NodeId, Time};
 
 use crate::engine::{Engine, EngineOutput};
@@ -16,7 +15,7 @@ impl Engine {
     pub(crate) fn handle_fencing_by_hand(&mut self, victim: NodeId, out: &mut EngineOutput) {
         let boot = self.replicated().and_then(|state| state.boot_of(victim)).cloned();
         self.by_hand.insert(victim, ManualFencing { boot, ended: None });
-        if self.is_by_hand_understood() {
+        if self.joined.is_some() {
             out.multicast(Message::FencingByHand { incarnation: self.incarnation, victim });
         }
     }
@@ -42,7 +41,7 @@ impl Engine {
             .collect();
         for victim in due {
             let Some(ManualFencing { boot, ended: Some((tried, _)) }) = self.by_hand.remove(&victim) else { continue };
-            if self.is_by_hand_understood() {
+            if self.joined.is_some() {
                 let incarnation = self.incarnation;
                 out.multicast(Message::FencedByHand { at: now, incarnation, victim, boot, tried });
             }
@@ -52,11 +51,6 @@ impl Engine {
     /// The deadline for reporting a result even if the node is still a member.
     pub(crate) fn by_hand_latest(&self) -> Option<Time> {
         self.by_hand.values().filter_map(|fencing| fencing.ended.as_ref()).map(|(_, latest)| *latest).min()
-    }
-
-    /// Older members cannot decode it.
-    fn is_by_hand_understood(&self) -> bool {
-        self.replicated().is_some_and(|state| state.supports(Feature::FenceByHand))
     }
 
     fn is_member_since(&self, node: NodeId, boot: Option<&BootId>) -> bool {

@@ -1,6 +1,5 @@
 //! All members leave together: every service stops where it runs.
 
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 use model::rhel6_text::ServiceState;
 
@@ -11,7 +10,7 @@ use crate::types::Incarnation;
 
 impl Engine {
     pub(in crate::engine) fn request_cluster_stop(&mut self, now: Time, powers_off: bool, out: &mut EngineOutput) {
-        if self.replicated().is_some_and(|state| state.supports(Feature::ClusterStop)) {
+        if self.joined.is_some() {
             self.leaves_with_all = true;
             out.multicast(Message::StopCluster { at: now, incarnation: self.incarnation, powers_off });
         }
@@ -24,7 +23,7 @@ impl Engine {
         powers_off: bool,
         out: &mut EngineOutput,
     ) {
-        let Some(state) = self.replicated().filter(|state| state.supports(Feature::ClusterStop)) else { return };
+        let Some(state) = self.replicated() else { return };
         if state.members.get(&from).is_some_and(|member| member.incarnation == incarnation) {
             self.fold(out, |state, _, folded| state.fold_cluster_stop(at, powers_off, folded));
             self.leaves_with_all = true;

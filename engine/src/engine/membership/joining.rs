@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::conf::types::Conf;
-use model::feature::{self, Feature};
+use model::feature;
 use model::ids::{NodeId, Time};
 use model::rhel6_text::ResultCode;
 use model::sentence;
@@ -13,6 +13,7 @@ use model::sentence::Sentence;
 use model::status::{FactKind, Outcome, Subject};
 
 use crate::engine::membership::progress::{DaemonPhase, LeaveProgress};
+use crate::engine::membership::releases::{may_admit_unsupported, newest_conf};
 use crate::engine::outbox::Outbox;
 use crate::engine::renames::update_hello;
 use crate::engine::requests::{refused, refused_conf};
@@ -40,8 +41,7 @@ impl Engine {
         self.joining.repeat_at = self.joined.is_none().then(|| now.plus_ms(HELLO_AGAIN_MS));
         let stateless = self.joined.is_none();
         let state = self.state_tag();
-        self.joining.own_partition = self.replicated().and_then(ReplicatedState::partition);
-        let (conf, withheld_conf) = if stateless { self.conf_for_hello() } else { (None, None) };
+        self.joining.own_partition = self.replicated().map(ReplicatedState::partition);
         out.multicast(Message::Hello(Box::new(Hello {
             nonce: self.joining.nonce,
             at: now,
@@ -52,8 +52,8 @@ impl Engine {
             state,
             claims: self.runner.claims(),
             instances: self.runner.instances(),
-            conf,
-            withheld_conf,
+            conf: if stateless { self.disk.clone() } else { None },
+            withheld_conf: None,
             intents: if stateless { self.intents.clone() } else { None },
             partition: self.joining.own_partition.clone(),
             rejoin: self.joining.rejoin,
@@ -138,7 +138,7 @@ impl Engine {
     fn give_state(&self, state: &ReplicatedState, to: NodeId, hello: &Hello, out: &mut EngineOutput) {
         let nonce = hello.nonce;
         let text = serde_json::to_string(state).unwrap_or_default();
-        if !Feature::SnapshotPieces.is_in(hello.protocol.min(self.protocol)) || text.len() <= self.piece_bytes {
+        if text.len() <= self.piece_bytes {
             let state = Box::new(state.clone());
             return out.multicast(Message::Snapshot { to, nonce, view: self.view_tag, state });
         }
@@ -187,28 +187,19 @@ impl Engine {
             .filter(|(id, _)| members.contains_key(id))
             .map(|(&id, h)| (id, h.clone()))
             .collect();
-        let Some(conf_text) = self.newest_conf(hellos.values()) else { return };
+        let Some(conf_text) = newest_conf(hellos.values()) else { return };
         let Some(conf) = self.compile(&conf_text) else { return };
-        // Nodes that would misread the configuration did not get its text, and form no cluster.
-        let older: Vec<Hello> = hellos
-            .extract_if(.., |_, hello| feature::missing(&conf, hello.protocol).is_some())
-            .map(|it| it.1)
-            .collect();
-        let has_text = |hello: &Hello| hello.conf.as_ref().is_some_and(|conf| conf.digest == conf_text.digest);
-        if older.iter().any(has_text) || !hellos.contains_key(&self.me) {
-            return;
+        if hellos.values().any(|hello| !feature::can_run(&conf, hello.protocol)) {
+            self.joining.members_with_state.extend(members.keys().filter(|node| **node != self.me));
+            // No other proposal with this hello may form a second cluster.
+            self.joining.hellos.remove(&self.me);
+            return self.step_aside(at, out);
         }
-        if hellos.values().all(|hello| Feature::Renaming.is_in(hello.protocol)) {
-            hellos.values_mut().for_each(|hello| update_hello(&conf, hello));
-        }
+        hellos.values_mut().for_each(|hello| update_hello(&conf, hello));
         let mut folded = FoldEffects::default();
         let state = ReplicatedState::found(at, &conf, conf_text, (view, is_alone), &hellos, &mut folded);
         self.enter_state(state, conf, out);
         self.give_out(folded, out);
-        if !older.is_empty() {
-            // An older node repeats its `Found` until it learns that there is a state.
-            self.send_hello(at, out);
-        }
         // A node whose hello came too late to be listed is now a joining node. Waiting for its next hello would take
         // seconds.
         let late: Vec<(NodeId, Hello)> = self
@@ -226,8 +217,11 @@ impl Engine {
 
     fn install(&mut self, now: Time, state: ReplicatedState, out: &mut EngineOutput) {
         let Some(conf) = self.compile(&state.conf) else { return };
-        if !state.members.contains_key(&self.me) || !self.can_follow(now, &state, &conf, out) {
+        if !state.members.contains_key(&self.me) {
             return;
+        }
+        if !self.can_follow(&state, &conf) {
+            return self.step_aside(now, out);
         }
         self.enter_state(state, conf, out);
         for (from, message) in std::mem::take(&mut self.joining.buffer) {
@@ -249,6 +243,7 @@ impl Engine {
         self.outbox = Outbox::default();
         self.findings_sent.clear();
         self.joining.is_turned_away = false;
+        self.joining.has_stepped_aside = false;
         self.joining.rejoin = None;
         self.finish_open_requests(&state, out);
         self.dirty = true;
@@ -271,9 +266,7 @@ impl Engine {
             self.intents = Some(state.intents(&conf));
             out.actions.push(Action::SaveIntents(state.intents(&conf)));
         }
-        if state.supports(Feature::Renaming) {
-            self.runner.take_names(&conf);
-        }
+        self.runner.take_names(&conf);
         self.disk = Some(self.newer.clone().unwrap_or_else(|| state.conf.clone()));
         self.disk_conf = Some(Arc::clone(&conf));
         self.joined = Some(JoinedState { state, conf });
@@ -305,7 +298,10 @@ impl Engine {
             }
             return;
         }
-        if let Some(joined) = self.joined.as_ref().filter(|joined| joined.state.supports(Feature::Renaming)) {
+        if self.replicated().is_some_and(|state| may_admit_unsupported(state, &hello)) {
+            return self.step_aside(now, out);
+        }
+        if let Some(joined) = &self.joined {
             update_hello(&joined.conf, &mut hello);
         }
         let mut admitted = false;
@@ -315,8 +311,8 @@ impl Engine {
             // progress again.
             return;
         }
-        if !admitted {
-            self.report_too_old(now, from, is_first_hello, out);
+        if !admitted && is_first_hello {
+            self.report_too_old(now, from, hello.protocol, out);
         }
         let giver = self.replicated().filter(|state| admitted && state.coordinator() == Some(self.me));
         if let Some(state) = giver {
@@ -399,9 +395,8 @@ impl Engine {
             self.joining.found_sent = true;
             let hellos = &self.joining.hellos;
             let is_mixed = hellos.values().any(|hello| hello.protocol < self.protocol);
-            let newest = is_mixed.then(|| self.compile(&self.newest_conf(hellos.values())?)).flatten();
-            let can_read =
-                |hello: &Hello| newest.as_ref().is_none_or(|conf| feature::missing(conf, hello.protocol).is_none());
+            let newest = is_mixed.then(|| self.compile(&newest_conf(hellos.values())?)).flatten();
+            let can_read = |hello: &Hello| newest.as_ref().is_none_or(|conf| feature::can_run(conf, hello.protocol));
             let members =
                 hellos.iter().filter(|(_, hello)| can_read(hello)).map(|(&id, hello)| (id, hello.nonce)).collect();
             out.multicast(Message::Found { at: now, view: self.view_tag, members, is_alone });

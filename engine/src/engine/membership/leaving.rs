@@ -1,6 +1,5 @@
 //! How this node leaves the group: its services move away first, or keep running for the next daemon.
 
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 
 use crate::engine::membership::progress::{DaemonPhase, LeaveProgress};
@@ -84,7 +83,6 @@ impl Engine {
             return;
         }
         if let Some(joined) = &self.joined
-            && joined.state.supports(Feature::AnnouncedRestart)
             && let Some(member) = joined.state.members.get(&self.me).filter(|member| !member.restarting)
         {
             let incarnation = member.incarnation;

@@ -3,7 +3,6 @@
 
 use std::cmp::Reverse;
 
-use model::feature::Feature;
 use model::ids::{ConfVersion, NodeId, Time};
 use model::sentence;
 
@@ -23,7 +22,7 @@ pub(crate) struct Parting {
 #[derive(Clone, Copy)]
 struct History<'a> {
     tag: &'a StateTag,
-    /// `None` if one of its members runs an older release.
+    /// `None` if one of its members runs an unsupported release.
     partition: Option<&'a Partition>,
 }
 
@@ -48,7 +47,7 @@ impl Engine {
     ) {
         let Some(tag) = self.state_tag().filter(|tag| tag.branch != their_tag.branch) else { return };
         let partition =
-            self.joining.own_partition.clone().or_else(|| self.replicated().and_then(ReplicatedState::partition));
+            self.joining.own_partition.clone().or_else(|| self.replicated().map(ReplicatedState::partition));
         let mine = History { tag: &tag, partition: partition.as_ref() };
         let theirs = History { tag: their_tag, partition: their_partition };
         if mine.beats(theirs) {
@@ -58,7 +57,7 @@ impl Engine {
         let node = self.name_of(self.me);
         // The other side still waits for this node, so it has started nothing since the split (law 2).
         let is_spared = their_partition.is_some_and(|theirs| theirs.spared.contains(&self.me));
-        if is_spared && tag.was_quorate && partition.is_some() {
+        if is_spared && tag.was_quorate {
             let text = sentence!("{node} rejoins after a network split; its services keep running", node);
             self.demote(now, text, ServicesToKeep::Running, out);
         } else {
@@ -91,7 +90,7 @@ impl History<'_> {
         weight(self.tag) > weight(other.tag)
     }
 
-    /// What the winner must learn from this side. `None`: older members would ignore it.
+    /// What the winner must learn from this side. `None`: the winner has a member of an unsupported release.
     fn describe_split(self, winner: Self, parting: Option<&Parting>) -> Option<Rejoin> {
         let (mine, theirs) = self.partition.zip(winner.partition)?;
         let both_changed = |shared: &Parting| mine.conf_version.min(theirs.conf_version) > shared.conf_version;
@@ -130,11 +129,8 @@ impl Partition {
 
 impl ReplicatedState {
     /// The side of a split that has this state.
-    pub(crate) fn partition(&self) -> Option<Partition> {
-        if !self.supports(Feature::MergedHalves) {
-            return None;
-        }
-        Some(Partition {
+    pub(crate) fn partition(&self) -> Partition {
+        Partition {
             members: self.members.keys().copied().collect(),
             lost: self.lost.keys().copied().collect(),
             spared: self.lost.keys().copied().filter(|node| self.is_spared(*node)).collect(),
@@ -142,6 +138,6 @@ impl ReplicatedState {
             conf_digest: self.conf.digest.clone(),
             intents_changed: self.intents_changed,
             generations: self.services.values().map(|it| it.addresses.generation).fold(0, u64::saturating_add),
-        })
+        }
     }
 }

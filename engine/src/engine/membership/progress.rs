@@ -41,8 +41,10 @@ pub(crate) struct JoinProgress {
     pub(crate) found_sent: bool,
     /// No cluster is formed until every node that corosync has is ready.
     pub(crate) awaits_all: bool,
-    /// The log says that this node and the members differ too much in their releases.
+    /// The log says that the release of this node is too old for the members.
     pub(crate) is_turned_away: bool,
+    /// This node has stopped its services, because the members work with a node that is too old for it.
+    pub(crate) has_stepped_aside: bool,
     /// A new member may have another history, and not all members have reported theirs yet.
     pub(crate) histories_open: bool,
     /// As in this node's newest hello. Both sides must compare the same values.

@@ -1,8 +1,8 @@
-//! Nodes whose release lacks a feature that cluster.conf uses (`model::feature`). Such a node would misread the
-//! configuration, so the configuration is refused while the node is a member, and the node cannot join afterwards.
+//! Nodes whose release is too old: it is unsupported, or lacks a feature that cluster.conf uses (`model::feature`).
+//! This node never shares a state with such a node (decisions.md#a-release-works-only-with-its-predecessor).
 
 use model::conf::types::Conf;
-use model::feature::{self, Feature};
+use model::feature::{Feature, OLDEST_PROTOCOL};
 use model::ids::{NodeId, Time};
 use model::sentence;
 use model::sentence::Sentence;
@@ -11,52 +11,74 @@ use model::status::{Alarm, AlarmKind, FactKind, Subject};
 use crate::engine::{Engine, EngineOutput};
 use crate::event::Action;
 use crate::message::{Hello, Message};
+use crate::runner::ServicesToKeep;
 use crate::state::features::too_old;
 use crate::state::replicated::ReplicatedState;
 use crate::types::ConfText;
 
+/// The newest cluster.conf on the disks of these nodes.
+pub(super) fn newest_conf<'a>(hellos: impl Iterator<Item = &'a Hello>) -> Option<ConfText> {
+    let confs = hellos.filter_map(|hello| Some((hello.conf.as_ref()?, hello.withheld_conf.as_ref())));
+    let (conf, withheld) = confs.max_by_key(|(conf, _)| (conf.version, &conf.digest))?;
+    Some(ConfText { text: withheld.unwrap_or(&conf.text).clone(), ..conf.clone() })
+}
+
+/// Whether the hello asks to join for an unsupported node, and a member of the previous release may admit it. This
+/// node cannot compute the state that such a member has afterwards.
+pub(super) fn may_admit_unsupported(state: &ReplicatedState, hello: &Hello) -> bool {
+    hello.protocol < OLDEST_PROTOCOL && hello.state.is_none() && !state.supports(Feature::UnsupportedNodes)
+}
+
 impl Engine {
-    /// The `conf` and the `withheld_conf` of this node's hello.
-    pub(crate) fn conf_for_hello(&self) -> (Option<ConfText>, Option<String>) {
-        let mut conf = self.disk.clone();
-        let unguarded = Feature::UpgradeRequired.since() - 1;
-        let is_misread = self.disk_conf.as_ref().is_some_and(|conf| feature::missing(conf, unguarded).is_some());
-        let withholds = is_misread && Feature::UpgradeRequired.is_in(self.protocol);
-        let withheld = conf.as_mut().filter(|_| withholds).map(|conf| std::mem::take(&mut conf.text));
-        (conf, withheld)
+    /// Whether this node will apply every message to the state as its members do.
+    pub(super) fn can_follow(&self, state: &ReplicatedState, conf: &Conf) -> bool {
+        state.too_old_member(conf).is_none()
+            && !self.joining.hellos.values().any(|hello| may_admit_unsupported(state, hello))
     }
 
-    /// The newest cluster.conf on the disks of these nodes.
-    pub(crate) fn newest_conf<'a>(&self, hellos: impl Iterator<Item = &'a Hello>) -> Option<ConfText> {
-        let confs = hellos.filter_map(|hello| Some((hello.conf.as_ref()?, hello.withheld_conf.as_ref())));
-        let (conf, withheld) = confs.max_by_key(|(conf, _)| (conf.version, &conf.digest))?;
-        let text = withheld.filter(|_| Feature::UpgradeRequired.is_in(self.protocol)).unwrap_or(&conf.text);
-        Some(ConfText { text: text.clone(), ..conf.clone() })
+    /// Leaves the cluster to members that work with a node that is too old for this one. This node stops its services
+    /// and has no state. It repeats its hello, from which the members learn when they can recover each service.
+    pub(super) fn step_aside(&mut self, now: Time, out: &mut EngineOutput) {
+        if std::mem::replace(&mut self.joining.has_stepped_aside, true) {
+            return;
+        }
+        let node = self.name_of(self.me);
+        let text = sentence!(
+            "{node} cannot be a member together with a node whose release is too old, so it is stopping its services",
+            node
+        );
+        self.demote(now, text, ServicesToKeep::Nothing, out);
+        for node in self.joining.hellos.keys().copied().collect::<Vec<_>>() {
+            self.log_too_old(now, node, out);
+        }
     }
 
     /// Why a node that has sent a hello cannot become a member together with this one.
     pub(crate) fn release_alarm(&self, node: NodeId) -> Option<Alarm> {
         let hello = self.joining.hellos.get(&node).filter(|hello| hello.protocol < self.protocol)?;
-        let attribute = feature::missing(self.conf()?, hello.protocol)?.attribute;
-        let (cause, remedy) = too_old(&self.name_of(node), attribute);
+        let (cause, remedy) = too_old(self.conf()?, node, hello.protocol)?;
         Some(Alarm::new(AlarmKind::ReleaseTooOld, cause, remedy, self.view_at))
     }
 
-    /// Reports that a node was not admitted because of its release: once in the log of every member, and to the node
-    /// itself after every hello.
-    pub(crate) fn report_too_old(&mut self, now: Time, node: NodeId, is_first_hello: bool, out: &mut EngineOutput) {
-        let Some(Alarm { cause, remedy, .. }) = self.release_alarm(node) else { return };
-        if self.replicated().and_then(ReplicatedState::coordinator) == Some(self.me) {
+    /// If a node was not admitted because of its release: reports that to the node, and in the log of every member.
+    pub(super) fn report_too_old(&mut self, now: Time, node: NodeId, protocol: u8, out: &mut EngineOutput) {
+        let is_coordinator = self.replicated().and_then(ReplicatedState::coordinator) == Some(self.me);
+        if is_coordinator && protocol < OLDEST_PROTOCOL {
+            out.multicast(Message::ReleaseUnsupported { node });
+        } else if is_coordinator && self.release_alarm(node).is_some() {
             out.multicast(Message::UpgradeRequired { node });
         }
-        if is_first_hello {
-            let text = sentence!("{cause}; {remedy}", cause, remedy);
-            self.publish(now, out, Subject::Node(self.name_of(node)), FactKind::ConfRefused, text);
-        }
+        self.log_too_old(now, node, out);
     }
 
-    /// The members have turned this node away.
-    pub(crate) fn handle_upgrade_required(&mut self, now: Time, out: &mut EngineOutput) {
+    fn log_too_old(&mut self, now: Time, node: NodeId, out: &mut EngineOutput) {
+        let Some(Alarm { cause, remedy, .. }) = self.release_alarm(node) else { return };
+        let text = sentence!("{cause}; {remedy}", cause, remedy);
+        self.publish(now, out, Subject::Node(self.name_of(node)), FactKind::ConfRefused, text);
+    }
+
+    /// Members of a newer release have turned this node away.
+    pub(super) fn handle_upgrade_required(&mut self, now: Time, out: &mut EngineOutput) {
         if !std::mem::replace(&mut self.joining.is_turned_away, true) {
             let text =
                 sentence!("this node cannot join: cluster.conf uses features of a newer release; upgrade this node");
@@ -64,32 +86,15 @@ impl Engine {
         }
     }
 
-    /// Whether this node can use a state. Released members form a cluster even with a configuration that they misread,
-    /// if it was copied to their own disk; this node would then apply the same messages differently.
-    pub(crate) fn can_follow(
-        &mut self,
-        now: Time,
-        state: &ReplicatedState,
-        conf: &Conf,
-        out: &mut EngineOutput,
-    ) -> bool {
-        let Some((cause, remedy)) = state.too_old_member(conf) else { return true };
-        if !std::mem::replace(&mut self.joining.is_turned_away, true) {
-            let text = sentence!("{cause}; {remedy}", cause, remedy);
-            self.publish(now, out, Subject::Cluster, FactKind::ConfRefused, text);
-        }
-        false
-    }
-
-    /// Saves an offered configuration, unless a member would misread it. That member takes every offer, so the offer
-    /// can be dropped on all members alike only as one that a member cannot save.
+    /// Saves an offered configuration, unless there is a reason to refuse it. A member of the previous release may not
+    /// know that reason, so the offer can be dropped on all members alike only as one that a member cannot save.
     pub(crate) fn store_offer(
         &mut self,
-        state_lacks: Option<(Sentence, Sentence)>,
+        refusal: Option<(Sentence, Sentence)>,
         conf: ConfText,
         out: &mut EngineOutput,
     ) {
-        match state_lacks.filter(|_| Feature::UpgradeRequired.is_in(self.protocol)) {
+        match refusal {
             Some((cause, remedy)) => {
                 let failed = Some(format!("{cause}; {remedy}"));
                 out.multicast(Message::ConfStored { version: conf.version, digest: conf.digest, failed });

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use model::conf::cluster::watchdog::DRIFT_PERCENT;
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 
 use crate::engine::membership::ring::Ring;
@@ -42,11 +41,10 @@ impl Engine {
             self.countdown.counts.values_mut().for_each(|since| *since = now);
             self.countdown.split = None;
         }
-        let is_understood = self.replicated().is_some_and(|state| state.supports(Feature::ShortCountdown));
+        let has_state = self.joined.is_some();
         let Some(split) = &mut self.countdown.split else { return };
         split.lost.retain(|node| !self.ring.members.contains(node));
-        if let Some(at) = last_token.filter(|_| is_understood && split.ring_seq == before.seq && split.stayed.len() > 1)
-        {
+        if let Some(at) = last_token.filter(|_| has_state && split.ring_seq == before.seq && split.stayed.len() > 1) {
             out.multicast(Message::LastToken { ring_seq: before.seq, age_ms: now.since_ms(at) });
         }
     }

@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use model::conf::cluster::watchdog::{CorosyncTimes, lease_ms};
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 
 use crate::engine::membership::progress::LeaveProgress;
@@ -90,7 +89,7 @@ impl Engine {
             lease_ms: configured.lease_ms().max(running.lease_ms()),
             stale_vote_ms: Some(configured.stale_vote_ms().max(running.stale_vote_ms())).filter(|ms| *ms > 0),
             restarting,
-            allows_early_start: Feature::ShortCountdown.is_in(self.protocol),
+            allows_early_start: true,
         })
     }
 
@@ -196,14 +195,7 @@ impl Engine {
         self.restart_count(now, from);
         self.countdown.last_beats.insert(from, now);
         let Some(joined) = self.joined.as_ref().filter(|_| self.is_current_member(from, incarnation)) else { return };
-        let mut promise = promise.filter(|_| watchdog_method(&joined.conf, from).is_some());
-        if let Some(promise) = &mut promise {
-            promise.device.needs_test &= joined.state.supports(Feature::FenceDoubts);
-            promise.stale_vote_ms.take_if(|_| !joined.state.supports(Feature::RunningTimes));
-            if !joined.state.supports(Feature::ShortCountdown) {
-                promise.forget_short_countdown();
-            }
-        }
+        let promise = promise.filter(|_| watchdog_method(&joined.conf, from).is_some());
         if from != self.me && promise.as_ref().is_some_and(|promise| promise.restarting) {
             out.multicast(Message::RestartSeen { node: from, incarnation });
         }

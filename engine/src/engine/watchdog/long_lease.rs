@@ -5,7 +5,6 @@
 //! with a rebooted one, and then counts down with the times that it knows.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::NodeId;
 use model::sentence::Sentence;
 
@@ -47,22 +46,10 @@ impl Engine {
         state.lengthens_wait(conf, next).then(|| relies_on_times(&self.name_of(node)))
     }
 
-    /// If a new configuration would shorten the wait for a lost node: the reason, and what to do. That node may use the
-    /// present times without having reported them, and with older members the state cannot keep them
-    /// (`keep_configured_times`). Every member that knows this refuses, because the coordinator may be an older one.
-    pub(in crate::engine) fn shortens_wait(&self, next: &Conf) -> Option<(Sentence, Sentence)> {
-        let state = self.replicated().filter(|state| !state.supports(Feature::RunningTimes))?;
-        let conf = self.conf().filter(|_| Feature::ShortCountdown.is_in(self.protocol))?;
-        let is_shorter = |node: &NodeId| {
-            state.armed_wait_ms(next, *node).zip(state.armed_wait_ms(conf, *node)).is_some_and(|(new, old)| new < old)
-        };
-        state.lost.keys().copied().find(is_shorter).map(|node| relies_on_times(&self.name_of(node)))
-    }
-
     /// Called after the beat with the promise. `length_ms`: the lease that is in use.
     pub(super) fn request_long_lease(&self, length_ms: u64, out: &mut EngineOutput) {
         let long = &self.lease.long;
-        if long.wanted_ms > length_ms && self.replicated().is_some_and(|state| state.supports(Feature::RunningTimes)) {
+        if long.wanted_ms > length_ms && self.joined.is_some() {
             out.multicast(Message::LongLease { incarnation: self.incarnation, request: long.request });
         }
     }

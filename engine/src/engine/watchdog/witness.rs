@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 
 use model::conf::cluster::watchdog::{CorosyncTimes, vote_discount_ms, with_drift_ms};
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::Time;
 
 use crate::engine::Engine;
@@ -67,8 +66,7 @@ impl Engine {
             self.lease.witness.united_at = Some(began);
             self.lease.witness.promised_stale_ms = stale_ms;
         }
-        let has_rules = stale_ms > 0 && Feature::ShortCountdown.is_in(self.protocol);
-        let is_in_doubt = has_rules && is_away && !is_majority(conf, self.ring.members.iter().copied());
+        let is_in_doubt = stale_ms > 0 && is_away && !is_majority(conf, self.ring.members.iter().copied());
         let Some(quorum) = self.lease.witness.quorum.as_mut().filter(|_| is_in_doubt) else {
             return RoundResult { confirmed: began, lease_from: Some(began) };
         };

@@ -1,7 +1,6 @@
 //! Fencing in the shared state: attempts, their results, and nodes that are known to be down.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{NodeId, NodeName, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence;
@@ -55,13 +54,12 @@ impl ReplicatedState {
         report: &FenceReport,
         folded: &mut FoldEffects,
     ) {
-        let is_on = self.supports(Feature::GuestFencing) && report.devices.iter().any(FenceDeviceRun::left_guest_on);
-        let names_boot = self.supports(Feature::FencedBoot);
+        let is_on = report.devices.iter().any(FenceDeviceRun::left_guest_on);
         let Some(lost) = self.lost.get_mut(&report.victim) else {
             return self.credit_reboot(conf, from, report, folded);
         };
         let Some((by, method)) = lost.running else { return };
-        if by != from || lost.attempt != report.attempt || (names_boot && lost.boot != report.boot) {
+        if by != from || lost.attempt != report.attempt || lost.boot != report.boot {
             return;
         }
         let configured = conf.node_by_id(report.victim).and_then(|node| node.methods.get(method as usize));
@@ -149,7 +147,6 @@ impl ReplicatedState {
         self.last_fenced.insert(node, FenceConfirmation { at, how, boot: lost.boot, witnessed_gone, witnessed_reboot });
         self.cancel_migrations_to(at, conf, node, folded);
         let is_known = |id: NodeId| self.members.contains_key(&id) || self.lost.contains_key(&id);
-        let protocol = self.protocol();
         for service in &self.owned_by(node).cloned().collect::<Vec<_>>() {
             let Some(mut record) = self.services.get_mut(service) else { continue };
             let may_run = std::mem::take(&mut record.migration.may_outlive_loss) && witnessed_reboot.is_some();
@@ -159,7 +156,7 @@ impl ReplicatedState {
                 record.enter(ServiceState::Migrating, at, reason);
                 continue;
             }
-            record.lose_owner(&mut Step { at, conf, service, protocol, folded }, is_known, reason.clone());
+            record.lose_owner(&mut Step { at, conf, service, folded }, is_known, reason.clone());
         }
         self.finish_fence_requests(&name, &done(None), folded);
     }

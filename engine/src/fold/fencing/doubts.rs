@@ -1,7 +1,6 @@
 //! Doubts about fence methods in the shared state: findings of members raise them; a proof or a new target ends them.
 
 use model::conf::types::{Conf, FenceMethod};
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 use model::status::{FactKind, FactSeverity, Subject};
 
@@ -23,9 +22,8 @@ impl ReplicatedState {
         let by = node_name(conf, from);
         let Some(method) = self.method_of_finding(conf, finding) else { return };
         let Some(cause) = finding.cause else {
-            let is_of_sbd = |cause| cause == DoubtCause::STOPPED_SBD && self.supports(Feature::StoppedSbd);
             let own = self.doubt(node, method).filter(|doubt| doubt.by == by);
-            if own.is_some_and(|doubt| doubt.cause.is_of_board() || is_of_sbd(doubt.cause)) {
+            if own.is_some_and(|doubt| doubt.cause.is_of_board() || doubt.cause == DoubtCause::STOPPED_SBD) {
                 self.end_doubt(node, method);
             }
             return;
@@ -49,9 +47,6 @@ impl ReplicatedState {
 
     /// Returns whether the doubt is new, or graver than the known one.
     pub(crate) fn raise_doubt(&mut self, node: NodeId, method: &FenceMethod, doubt: Doubt) -> bool {
-        if !self.supports(Feature::FenceDoubts) {
-            return false;
-        }
         // A test has one attempt.
         if let Some(lost) = self.lost.get_mut(&node).filter(|_| doubt.cause == DoubtCause::NoReboot) {
             lost.ordered = false;
@@ -75,9 +70,6 @@ impl ReplicatedState {
 
     /// Proofs and doubts say nothing about a method that acts on another machine now.
     pub(crate) fn forget_changed_methods(&mut self, before: &Conf, conf: &Conf) {
-        if !self.supports(Feature::FenceDoubts) {
-            return;
-        }
         let known = (self.proofs.clone(), self.doubts.clone());
         for (&node, proofs) in &mut self.proofs {
             let target = |conf, name: &str| method_named(conf, node, name).map(FenceMethod::target);
@@ -89,12 +81,5 @@ impl ReplicatedState {
             !doubts.is_empty()
         });
         self.intents_changed += u64::from((&known.0, &known.1) != (&self.proofs, &self.doubts));
-    }
-
-    /// For a joining member of an older release, which believes every method.
-    pub(crate) fn forget_doubts(&mut self) {
-        self.doubts.clear();
-        self.lost.values_mut().for_each(|lost| lost.ordered = false);
-        self.watchdogs.values_mut().for_each(|promise| promise.device.needs_test = false);
     }
 }

@@ -2,7 +2,6 @@
 //! as well. The result is treated the same as the cluster's own fencing.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{BootId, NodeId, Time};
 use model::sentence;
 use model::status::{FactKind, FactSeverity, FenceAttempt, FenceConfirmationKind, FenceVerdict, Subject};
@@ -14,9 +13,7 @@ use crate::types::MethodAttempt;
 
 impl ReplicatedState {
     pub(crate) fn fold_fencing_by_hand(&mut self, from: NodeId, victim: NodeId) {
-        if self.supports(Feature::FenceByHand) {
-            self.by_hand.insert(victim, from);
-        }
+        self.by_hand.insert(victim, from);
     }
 
     pub(crate) fn fold_fenced_by_hand(
@@ -28,9 +25,6 @@ impl ReplicatedState {
         tried: &[MethodAttempt],
         folded: &mut FoldEffects,
     ) {
-        if !self.supports(Feature::FenceByHand) {
-            return;
-        }
         if self.by_hand.get(&victim) == Some(&from) {
             self.by_hand.remove(&victim);
         }

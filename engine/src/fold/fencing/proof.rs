@@ -2,7 +2,6 @@
 //! method (architecture.md#fencing).
 
 use model::conf::types::{Conf, FenceMethod};
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 use model::sentence;
 use model::status::{FactKind, FactSeverity, FenceConfirmationKind, FenceDeviceRun, FenceVerdict, Subject};
@@ -83,7 +82,7 @@ impl ReplicatedState {
         let node = report.victim;
         let runs = &report.devices;
         let has_switched = report.succeeded && !runs.iter().all(FenceDeviceRun::was_already_off);
-        if !has_switched || !self.supports(Feature::FenceDoubts) || !self.members.contains_key(&by) {
+        if !has_switched || !self.members.contains_key(&by) {
             return;
         }
         let was_run =
@@ -98,7 +97,7 @@ impl ReplicatedState {
 
     /// A node has kept running after a method reported success. Returns `false` if that is expected of the method.
     pub(crate) fn doubt_without_reboot(&mut self, at: Time, conf: &Conf, node: NodeId, name: &str) -> bool {
-        let Some(method) = method_named(conf, node, name).filter(|_| self.supports(Feature::FenceDoubts)) else {
+        let Some(method) = method_named(conf, node, name) else {
             return true;
         };
         // The record is gone if the method has got another target since.

@@ -1,14 +1,13 @@
 //! Watchdogs in the shared state: the promises of members, and lost nodes that have reset.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 use model::status::{FenceAttempt, FenceConfirmationKind, FenceDeviceRun};
 
 use crate::fold::fencing::proof::tell_unwitnessed;
 use crate::fold::step::FoldEffects;
 use crate::message::{FenceReport, GuestReport};
-use crate::state::fencing::guests::{GuestAnswers, may_be_paused};
+use crate::state::fencing::guests::may_be_paused;
 use crate::state::fencing::losses::LostNode;
 use crate::state::fencing::watchdogs::{WatchdogPromise, relies_on_times, watchdog_method};
 use crate::state::replicated::{ReplicatedState, node_name};
@@ -24,22 +23,16 @@ impl ReplicatedState {
 
     /// Called before `conf` is replaced. A lost node may use its times without having reported them, and keeps them.
     pub(crate) fn keep_configured_times(&mut self, conf: &Conf) {
-        // Members of 0.3.0 and earlier would get another state.
-        if !self.supports(Feature::FenceDoubts) {
-            return;
-        }
-        let keeps_vote = self.supports(Feature::RunningTimes);
         for (node, promise) in self.watchdogs.iter_mut().filter(|(node, _)| self.lost.contains_key(node)) {
             (promise.lease_ms, promise.device.timeout_ms) = promise.longest_times_ms(conf, *node);
-            promise.stale_vote_ms = promise.longest_stale_vote_ms(conf).filter(|_| keeps_vote);
+            promise.stale_vote_ms = promise.longest_stale_vote_ms(conf);
         }
     }
 
     /// Nodes have left during the distribution of a configuration. A lost one may have activated it, so its times count
     /// for that node, and so does the removal of its watchdog. It may also never have seen it, so no lease may grow by it.
     pub(crate) fn interrupt_offer(&mut self, conf: &Conf, left: &[NodeId], folded: &mut FoldEffects) {
-        let applies = !self.watchdogs.is_empty() && self.supports(Feature::InterruptedOffers);
-        let Some(offer) = self.offer.as_ref().filter(|_| applies) else { return };
+        let Some(offer) = self.offer.as_ref().filter(|_| !self.watchdogs.is_empty()) else { return };
         let Some(next) = model::conf::load_view(&offer.conf.text) else { return };
         let unaware = left.iter().find(|node| self.lost.contains_key(node) && !offer.stored_by.contains(node));
         if let Some(&node) = unaware.filter(|_| self.lengthens_wait(conf, &next)) {
@@ -47,15 +40,7 @@ impl ReplicatedState {
             folded.offer_dropped = self.offer.take().map(|offer| (offer.conf, format!("{why}; {remedy}")));
         }
         self.keep_configured_times(&next);
-        if self.supports(Feature::ShortCountdown) {
-            self.watchdogs.retain(|node, _| !left.contains(node) || watchdog_method(&next, *node).is_some());
-        }
-    }
-
-    /// For a joining member of an older release.
-    pub(crate) fn forget_guests_and_votes(&mut self) {
-        self.lost.values_mut().for_each(|lost| lost.guest = GuestAnswers::default());
-        self.watchdogs.values_mut().for_each(|promise| promise.stale_vote_ms = None);
+        self.watchdogs.retain(|node, _| !left.contains(node) || watchdog_method(&next, *node).is_some());
     }
 
     /// A member has queried the hypervisor of a lost guest. Unless the guest is gone, the attempt with its watchdog fails,

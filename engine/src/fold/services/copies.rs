@@ -2,7 +2,6 @@
 //! with `copies="all"`.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{NodeId, ServiceName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
@@ -33,12 +32,10 @@ impl ReplicatedState {
         }
         match copy {
             // The service had `copies="all"` in an earlier configuration.
-            CopyState::Stopped if self.supports(Feature::Copies) => {
-                self.step(at, conf, service, folded, |record, _| {
-                    record.copies.nodes.retain(|node, copy| *node != from || *copy != CopyState::Stopping);
-                })
-            }
-            CopyState::Stopped | CopyState::Stopping => {}
+            CopyState::Stopped => self.step(at, conf, service, folded, |record, _| {
+                record.copies.nodes.retain(|node, copy| *node != from || *copy != CopyState::Stopping);
+            }),
+            CopyState::Stopping => {}
             // Reports from other nodes are stale.
             _ if self.copy_task(conf, service, from).is_some() => {
                 self.step(at, conf, service, folded, |record, step| record.note_ready_copy(step, from, copy));
@@ -47,13 +44,11 @@ impl ReplicatedState {
         }
     }
 
-    /// Clears the copies of a node that left, was lost or is rejoining. `None` clears all nodes, because a joining
-    /// member of an older release does not support them.
-    pub(crate) fn forget_copies(&mut self, node: Option<NodeId>) {
-        let concerns = |id: &NodeId| node.is_none_or(|node| node == *id);
-        for name in self.services.select(|_, record| record.copies.nodes.keys().any(concerns)) {
+    /// Clears the copies of a node that left, was lost or is rejoining.
+    pub(crate) fn forget_copies(&mut self, node: NodeId) {
+        for name in self.services.select(|_, record| record.copies.nodes.contains_key(&node)) {
             if let Some(mut record) = self.services.get_mut(&name) {
-                record.copies.nodes.retain(|id, _| !concerns(id));
+                record.copies.nodes.remove(&node);
             }
         }
     }
@@ -78,9 +73,6 @@ impl ReplicatedState {
 
     /// A node outside the failover domain has no copy to repair, so no report would end its failure.
     pub(crate) fn forget_failures_outside_domains(&mut self, conf: &Conf) {
-        if !self.supports(Feature::DroppedCopyFailures) {
-            return;
-        }
         for name in conf.services_with_copies() {
             let Some(mut record) = self.services.get_mut(name) else { continue };
             record.copies.nodes.retain(|node, copy| {
@@ -93,10 +85,9 @@ impl ReplicatedState {
     pub(crate) fn finish_copy_requests(&mut self, conf: &Conf, folded: &mut FoldEffects) {
         for name in conf.services_with_copies() {
             let Some((code, text)) = self.copy_result(conf, name) else { continue };
-            let keeps_goal = self.supports(Feature::RequestGoals);
             let Some(mut record) = self.services.get_mut(name) else { continue };
             // A change of the members or the configuration during the stop does not start the service again.
-            record.pause.parked |= keeps_goal && record.is_ordered_down();
+            record.pause.parked |= record.is_ordered_down();
             let Some(order) = record.order.take() else { continue };
             drop(record);
             self.finish(&order.request.id, Outcome { code, owner: None, text }, folded);
@@ -107,7 +98,7 @@ impl ReplicatedState {
     pub(in crate::fold) fn has_unknown_copy(&self, conf: &Conf, name: &ServiceName) -> bool {
         let lost = self.lost.iter().filter(|(_, lost)| lost.boot.is_some()).map(|(node, _)| node);
         let joining = self.members.iter().filter(|(_, member)| !member.has_state).map(|(node, _)| node);
-        self.supports(Feature::RequestGoals) && lost.chain(joining).any(|node| is_in_domain(conf, name, *node))
+        lost.chain(joining).any(|node| is_in_domain(conf, name, *node))
     }
 
     fn copy_result(&self, conf: &Conf, name: &ServiceName) -> Option<(ResultCode, String)> {
@@ -115,13 +106,7 @@ impl ReplicatedState {
         let order = record.order.as_ref().filter(|order| order.begun)?;
         let copies = &record.copies;
         // The text is part of the state, which all releases must share.
-        let failure = copies.failure().map(|it| {
-            if self.supports(Feature::RequestGoals) {
-                it.with_node()
-            } else {
-                sentence!("{failure} on {node}", failure = it.sentence(), node = it.node)
-            }
-        });
+        let failure = copies.failure().map(|it| it.with_node());
         let text = failure.as_ref().map(|failure| failure.text()).unwrap_or_default();
         let done = if failure.is_some() { ResultCode::Warning } else { ResultCode::Success };
         match record.state {

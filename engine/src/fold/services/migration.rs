@@ -6,7 +6,6 @@
 //! when both have finished (`hand_over`).
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{Epoch, NodeId, NodeName, ServiceName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
@@ -41,7 +40,7 @@ impl ServiceRecord {
         self.remember_target_move(step, to, &reason);
         self.migration.arriving = Some(to);
         self.migration.may_outlive_loss = false;
-        self.migration.is_unconfirmed = step.supports(Feature::ExpectedGuests);
+        self.migration.is_unconfirmed = true;
         self.enter(ServiceState::Migrating, step.at, reason.clone());
         // A request to stop that arrived after the decision is carried out after the migration.
         if let Some(order) = &mut self.order
@@ -169,15 +168,6 @@ impl ReplicatedState {
             let source = waiting.and_then(|record| record.owner).filter(|owner| self.members.contains_key(owner));
             if let Some(from) = source {
                 self.step(at, conf, &service, folded, |record, step| record.cancel_migration(step, from, to));
-            }
-        }
-    }
-
-    /// For a joining member of an older release, which confirms no migration.
-    pub(crate) fn forget_confirmations(&mut self) {
-        for service in self.services.select(|_, record| record.migration.is_unconfirmed) {
-            if let Some(mut record) = self.services.get_mut(&service) {
-                record.migration.is_unconfirmed = false;
             }
         }
     }

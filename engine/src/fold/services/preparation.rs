@@ -59,20 +59,11 @@ impl Step<'_> {
 impl ReplicatedState {
     /// Drops the preparations on a node that left, was lost or is rejoining.
     pub(crate) fn forget_preparations(&mut self, node: NodeId) {
-        self.end_preparations(|it| it.on == node);
-        self.forget_copies(Some(node));
-    }
-
-    /// Drops all preparations when a member joins whose release does not support them.
-    pub(crate) fn forget_all_preparations(&mut self) {
-        self.end_preparations(|_| true);
-    }
-
-    fn end_preparations(&mut self, ends: impl Fn(Preparation) -> bool) {
-        for name in self.services.select(|_, record| record.copies.next.is_some_and(&ends)) {
+        for name in self.services.select(|_, record| record.copies.next.is_some_and(|it| it.on == node)) {
             if let Some(mut record) = self.services.get_mut(&name) {
                 record.copies.next = None;
             }
         }
+        self.forget_copies(node);
     }
 }

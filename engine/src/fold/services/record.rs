@@ -3,7 +3,6 @@
 //! `migration` and `resource_failures` contain their own changes. Nothing here depends on another service.
 
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{Epoch, NodeId, NodeName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
@@ -94,7 +93,7 @@ impl ServiceRecord {
     }
 
     pub(crate) fn start(&mut self, step: &mut Step<'_>, on: NodeId, reason: Reason) {
-        if self.is_crowded_out() && self.round.tried.contains(&on) && step.supports(Feature::CrowdedRetry) {
+        if self.is_crowded_out() && self.round.tried.contains(&on) {
             self.round.tried.clear();
         }
         let recovering = self.state == ServiceState::Recovering;
@@ -123,7 +122,7 @@ impl ServiceRecord {
         }
         // A new request outdates the decisions about a service without an owner, so this one was made for it.
         if let Some(order) = self.order.as_mut().filter(|order| !order.wants_down()) {
-            order.begun |= step.supports(Feature::RequestGoals);
+            order.begun = true;
         }
         self.note_next_holder(step, on);
         self.owner = Some(on);
@@ -131,7 +130,7 @@ impl ServiceRecord {
         self.forget_home_on(on);
         self.resources.clear();
         self.stopped_parts.clear();
-        if !recovering || self.order.is_some() || !step.supports(Feature::LateFailback) {
+        if !recovering || self.order.is_some() {
             self.moves.newcomers.clear();
         }
         self.enter(ServiceState::Starting, step.at, reason.clone());
@@ -335,8 +334,7 @@ impl ServiceRecord {
     /// A check of the started service has failed.
     pub(crate) fn count_immediate_failure(&mut self, step: &Step<'_>) {
         let is_immediate = self.last_transition.is_some_and(|started| step.at.since_ms(started) < IMMEDIATE_MS);
-        let counts = is_immediate && step.supports(Feature::RecoveryMoves);
-        self.restarts.immediate = if counts { self.restarts.immediate.saturating_add(1) } else { 0 };
+        self.restarts.immediate = if is_immediate { self.restarts.immediate.saturating_add(1) } else { 0 };
     }
 
     /// A start or check failed: the owner stops the service, then it is recovered (rhel6.md#start-failures,
@@ -445,7 +443,7 @@ impl ServiceRecord {
     /// If the stop failed on one of the two nodes, the service stays assigned to that node.
     fn keep_unstopped(&mut self, step: &Step<'_>) {
         let node = self.failure.as_ref().and_then(|failure| step.conf.node(&failure.node));
-        self.owner = node.map(|node| node.id).filter(|_| step.supports(Feature::UnstoppedOwner));
+        self.owner = node.map(|node| node.id);
     }
 
     /// An operator requested a start, and the service is stopped first because an earlier stop failed.
@@ -482,10 +480,6 @@ impl ServiceRecord {
         }
         self.take_unstopped();
         if again {
-            // Members of older releases expect that the service has no owner.
-            if !step.supports(Feature::UnstoppedOwner) {
-                self.release(step);
-            }
             self.enabled_by_hand = false;
             self.enter(ServiceState::Disabled, step.at, reason.clone());
             let text = sentence!(

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use model::feature::Feature;
 use model::ids::{NodeId, RequestId, ResourceName};
 use model::rhel6_text::ResultCode;
 use model::sentence;
@@ -48,8 +47,7 @@ impl ServiceRecord {
                 }
                 step.fact(FactSeverity::Warning, FactKind::ResourceFailed, text, reason);
             }
-            // Older members cannot decode the report, and all must have the same state.
-            ReportOutcome::PartPaused { part, failure, pause_ms } if step.supports(Feature::RecoveryPauses) => {
+            ReportOutcome::PartPaused { part, failure, pause_ms } => {
                 self.failure = Some(failure.clone());
                 let text = sentence!(
                     "{service}: {failure}; {part} keeps failing right after it starts, and is tried again in {seconds} s",

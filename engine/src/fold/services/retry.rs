@@ -1,7 +1,6 @@
 //! A service that failed to start on every node, or keeps failing right after its start, is tried again: when a link or
 //! a connectivity target returns, and otherwise after growing pauses. A node that joins or leaves starts it as in RHEL 6 (`unpark`).
 
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence;
@@ -16,10 +15,10 @@ impl ServiceRecord {
     pub(crate) fn plan_retry(&mut self, step: &mut Step<'_>) {
         let before = self.pause.retry.take().map_or(0, |retry| retry.failed_rounds).max(self.restarts.early.pauses);
         let has_failed = self.state == ServiceState::Stopped && matches!(self.reason, Reason::NoNodeLeft { .. });
-        let is_crowded_out = self.is_crowded_out() && step.supports(Feature::CrowdedRetry);
+        let is_crowded_out = self.is_crowded_out();
         // RHEL 6 leaves a service stopped only if it cannot start.
         let stays_stopped = step.conf.rm.stay_stopped && !self.is_paused_after_start();
-        if !(has_failed || is_crowded_out) || stays_stopped || !step.supports(Feature::StartRetry) {
+        if !(has_failed || is_crowded_out) || stays_stopped {
             return;
         }
         if self.keeps_failing() {
@@ -45,7 +44,7 @@ impl ServiceRecord {
     /// The started service has failed on this node.
     pub(crate) fn count_early_failure(&mut self, step: &Step<'_>, on: NodeId, failure: &Failure) {
         let is_early = self.last_transition.is_some_and(|started| step.at.since_ms(started) < EARLY_MS);
-        if !is_early || !step.supports(Feature::RecoveryPauses) {
+        if !is_early {
             return self.forget_early_failures();
         }
         let early = &mut self.restarts.early;
@@ -77,31 +76,10 @@ impl ReplicatedState {
     /// A possible cause has ended: every pause ends now. If a round is in progress and fails, the shortest pause
     /// follows it.
     pub(crate) fn retry_now(&mut self, at: Time) {
-        if !self.supports(Feature::StartRetry) {
-            return;
-        }
         for name in self.services.select(|_, record| record.pause.retry.is_some()) {
             let Some(mut record) = self.services.get_mut(&name) else { continue };
             let waiting = record.pause.retry.filter(|_| record.next_attempt().is_some());
             record.pause.retry = waiting.map(|retry| Retry { at: retry.at.min(at), ..retry });
-        }
-    }
-
-    /// For a joining member of an older release, which recovers without pauses.
-    pub(crate) fn forget_all_early_failures(&mut self) {
-        for name in self.services.select(|_, record| record.restarts.early.count > 0) {
-            if let Some(mut record) = self.services.get_mut(&name) {
-                record.forget_early_failures();
-            }
-        }
-    }
-
-    /// For a joining member of an older release, which leaves such services stopped.
-    pub(crate) fn forget_retries(&mut self) {
-        for name in self.services.select(|_, record| record.pause.retry.is_some()) {
-            if let Some(mut record) = self.services.get_mut(&name) {
-                record.pause.retry = None;
-            }
         }
     }
 }

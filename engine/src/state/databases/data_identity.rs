@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use model::conf::services::data_id;
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{ConfVersion, NodeId};
 use model::sentence::Sentence;
 use model::status::{DatabaseReason, only_copy_refusal};
@@ -45,8 +44,7 @@ impl DatabaseView<'_> {
     /// The lineage of data that was promoted, unless cluster.conf records it.
     fn unrecorded_id(&self) -> Option<u64> {
         let roster = self.replication.in_force().filter(|roster| roster.term > 0)?;
-        Some(roster.lineage)
-            .filter(|id| self.service.data_id != Some(*id) && self.state.supports(Feature::DataIdentity))
+        Some(roster.lineage).filter(|id| self.service.data_id != Some(*id))
     }
 
     /// What an operator has chosen in place of the recorded data.
@@ -62,7 +60,7 @@ impl DatabaseView<'_> {
 
     fn has_had_data(&self) -> bool {
         let has_served = self.service.data_id.is_some() || self.replication.term() > 0;
-        has_served && self.chosen_data().is_none() && self.state.supports(Feature::DataIdentity)
+        has_served && self.chosen_data().is_none()
     }
 
     fn reports_no_data(&self, node: NodeId) -> bool {

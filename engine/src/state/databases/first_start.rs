@@ -1,7 +1,6 @@
 //! The first start of a database (architecture.md#databases). Without a roster of a promotion, the database is either
 //! new, or its rosters are lost. The data of the copies and the rosters from before the first promotion tell which.
 
-use model::feature::Feature;
 use model::ids::NodeId;
 use model::status::DatabaseReason;
 
@@ -41,7 +40,7 @@ impl DatabaseView<'_> {
     /// Why the database may not be new, although all its nodes are members and none has the roster of a promotion.
     pub(super) fn doubts_first_start(&self) -> Option<DatabaseReason> {
         let lacks_roster = |node: NodeId| self.lacks_roster(node);
-        if !self.state.supports(Feature::LostRosters) || !could_have_quorum(self.conf, lacks_roster) {
+        if !could_have_quorum(self.conf, lacks_roster) {
             return None;
         }
         let nodes = self.names(self.copies_where(|it| it.is_none()));
@@ -68,7 +67,7 @@ impl DatabaseView<'_> {
 
     /// An operator has named the node with the data, but it gets no copy. Another source would start empty beside it.
     pub(crate) fn source_without_copy(&self) -> Option<DatabaseReason> {
-        let name = self.database.source.as_ref().filter(|_| self.state.supports(Feature::LostRosters))?;
+        let name = self.database.source.as_ref()?;
         let has_copy = self.conf.node(name).is_some_and(|node| self.is_copy_node(node.id));
         let is_chosen = self.replication.roster.as_ref().is_some_and(|it| it.term > 0 || self.keeps_survivor(it));
         (!has_copy && !is_chosen).then(|| DatabaseReason::FirstStart { nodes: vec![name.clone()] })
@@ -78,7 +77,7 @@ impl DatabaseView<'_> {
     /// could have quorum. Otherwise the database could serve, and would look new after the loss of one disk.
     pub(super) fn first_roster_unsaved(&self, roster: &Roster) -> Option<DatabaseReason> {
         let is_first = roster.term == 0 && roster.version.forced == 0 && self.replication.sole.is_none();
-        if !is_first || !self.state.supports(Feature::LostRosters) {
+        if !is_first {
             return None;
         }
         let answer = |node: NodeId| self.replication.saved_by.get(&node).copied();
@@ -120,11 +119,7 @@ impl DatabaseView<'_> {
         let is_absent = |name| self.conf.node(name).is_some_and(|node| !self.is_member(node.id));
         let is_unknown = |node: &NodeId| matches!(self.last_condition(*node), None | Some(Condition::Failed(_)));
         let may_have_data = self.copy_nodes().iter().any(|node| self.is_member(*node) && is_unknown(node));
-        if !self.state.supports(Feature::FirstStartWithoutNodes)
-            || !nodes.iter().all(is_absent)
-            || may_have_data
-            || self.source_without_copy().is_some()
-        {
+        if !nodes.iter().all(is_absent) || may_have_data || self.source_without_copy().is_some() {
             return None;
         }
         self.best_holder().or_else(|| self.fallback_source()).filter(|node| self.wants_copy(*node))
@@ -132,7 +127,7 @@ impl DatabaseView<'_> {
 
     /// Whether the roster names a copy that an operator has chosen. The source of cluster.conf replaces it only if it lacks the data.
     pub(crate) fn keeps_survivor(&self, roster: &Roster) -> bool {
-        let is_chosen = self.state.supports(Feature::LostRosters) && roster.version.forced > 0;
+        let is_chosen = roster.version.forced > 0;
         is_chosen && self.is_copy_node(roster.primary) && !self.lacks_data()
     }
 }

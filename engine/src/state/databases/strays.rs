@@ -4,7 +4,7 @@
 
 use model::ids::NodeId;
 
-use crate::database::{Condition, Observation, Position, StrayCopy, Timeline};
+use crate::database::{Condition, Position, StrayCopy, Timeline};
 use crate::state::databases::replication::{JobPurpose, Replication};
 
 impl Replication {
@@ -67,26 +67,5 @@ impl Replication {
     pub(crate) fn unrecorded_timeline(&self) -> Option<Timeline> {
         let roster = self.roster.as_ref().filter(|roster| roster.timeline.is_none() && self.links().is_some())?;
         self.report(roster.primary)?.observation.timeline
-    }
-
-    /// Whether the state has anything that needs `Feature::StrayCopies`.
-    pub(crate) fn tracks_strays(&self) -> bool {
-        let mut rosters = self.roster.iter().chain(self.disks.values().flatten().map(|saved| &saved.roster));
-        rosters.any(|roster| roster.timeline.is_some())
-            || self.reports.values().any(|it| it.observation.timeline.is_some() || it.observation.stray.is_some())
-    }
-
-    /// Makes the state equal to what an older member reads.
-    pub(crate) fn forget_strays(&mut self) {
-        let rosters = self.roster.iter_mut().chain(self.disks.values_mut().flatten().map(|saved| &mut saved.roster));
-        rosters.for_each(|roster| roster.timeline = None);
-        self.reports.values_mut().for_each(|report| report.observation.forget_strays());
-    }
-}
-
-impl Observation {
-    pub(crate) fn forget_strays(&mut self) {
-        self.timeline = None;
-        self.stray = None;
     }
 }

@@ -70,12 +70,6 @@ impl WatchdogPromise {
             membership_ms.min(self.vote_discount_ms(conf, node))
         }
     }
-
-    /// For members of earlier releases, which keep the long wait.
-    pub(crate) fn forget_short_countdown(&mut self) {
-        self.allows_early_start = false;
-        self.device.stays_open = false;
-    }
 }
 
 /// Whether these nodes deny quorum to all others, whatever a quorum device does.

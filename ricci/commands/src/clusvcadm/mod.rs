@@ -12,7 +12,6 @@ mod risks;
 use std::process::ExitCode;
 
 use management::health::{failed_trials, file_warnings};
-use model::feature::Feature;
 use model::ids::{NodeName, ServiceName};
 use model::rhel6_text::ResultCode;
 use model::status::{ClusterStatus, Command, Request};
@@ -170,7 +169,7 @@ fn run(job: &Job) -> Result<u8, RequestError> {
 /// A move goes ahead although its files have not arrived. Prints what was not known `before` it.
 fn warn_of_files(job: &Job, before: &ClusterStatus, request: &Request, owner: &NodeName) {
     let former = before.service(&job.service).and_then(|service| service.owner.as_ref());
-    let Some(former) = former.filter(|former| *former != owner && before.supports(Feature::ServiceFiles)) else {
+    let Some(former) = former.filter(|former| *former != owner && before.has_state()) else {
         return;
     };
     let Some(status) = connect().ok().and_then(|mut client| ask_status(&mut client).ok()) else { return };

@@ -2,14 +2,13 @@
 
 use management::health::{Observation, Records, health, risks_of_checks};
 use model::control_socket::{Reply, SocketRequest};
-use model::feature::Feature;
 use model::status::risks::{AcceptedRisk, DAYS_MAX, meant};
 
 use super::options::Output;
 use crate::cluster::client::ACCEPT_LIMIT;
 use crate::cluster::request::{ConnectError, RequestError, ask_status, connect};
 use crate::terminal::clock;
-use crate::terminal::console::{complain, print};
+use crate::terminal::console::print;
 
 const DAYS_DEFAULT: u64 = 30;
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -51,11 +50,6 @@ pub(super) fn run(RiskOptions { risk, reason, days }: RiskOptions, output: Outpu
     // What an earlier release has accepted is not renewed with its wider scope.
     if accepts && keys.len() > 1 {
         keys.remove(&key);
-    }
-    if !status.supports(Feature::RisksOfResults) && of_checks.iter().any(|key| keys.contains(key)) {
-        complain(
-            "Warning: if a node with an older release has found this risk, such nodes show it until their upgrade",
-        );
     }
     let until = now.plus_ms(if accepts { days * DAY_MS } else { 0 });
     let risk = AcceptedRisk { key, by: crate::operator(), reason: reason.trim().to_owned(), until };

@@ -115,7 +115,6 @@ impl Databases {
                 term: 0,
                 role: Role::Stop,
                 first_data: FirstData::Any,
-                has_older_member: false,
             };
             self.order(&job.database.clone(), WorkerCommand::Release { job: Box::new(job), was_primary });
         }

@@ -11,7 +11,6 @@ use model::conf::services::compose::Application;
 use model::conf::services::prerequisites::application_attribute;
 use model::conf::services::start_order;
 use model::conf::types::{Conf, Service};
-use model::feature::Feature;
 use model::ids::{ConfVersion, NodeId, NodeName, ServiceName, Time};
 use model::placement::is_allowed;
 use model::rhel6_text::ServiceState;
@@ -69,9 +68,8 @@ impl WatchedApplication {
         let Some(record) = ComposeRecord::read(&self.application) else { return Vec::new() };
         let found = record.notices.iter().map(|it| super::notices::texts(it, &self.application, &self.service, node));
         let held = self.mountpoint.iter().flat_map(|path| self.holders.iter().map(|name| holder_texts(name, path)));
-        // The remedy works only when all members are upgraded.
         let is_exposed = self.application.store.is_none()
-            && status.supports(Feature::VolumeStore)
+            && status.has_state()
             && record.project.as_ref().is_some_and(|it| !it.kept().is_empty());
         let exposed = is_exposed.then(|| super::notices::exposed(&self.application, &self.service, node));
         let added = self.allowed.objections(record.additions.as_ref()).into_iter();

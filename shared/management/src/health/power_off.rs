@@ -1,7 +1,6 @@
 //! Whether the whole cluster can be powered off now, and what will not return with the power. `ccs --poweroffall` and
 //! the console call this before they change anything.
 
-use model::feature::Feature;
 use model::ids::NodeName;
 use model::rhel6_text::{ServiceState, shell_word};
 use model::sentence;
@@ -29,11 +28,6 @@ fn obstacle(status: Option<&ClusterStatus>, nodes: &[ReportedNode<'_>]) -> Optio
     let status = status?;
     if let Some(node) = silent.into_iter().find(|node| status.node(node).is_some_and(|node| node.online)) {
         return Some(sentence!("{node} is online, but its ricci does not respond", node));
-    }
-    if status.protocol.is_some() && !status.supports(Feature::ClusterStop) {
-        return Some(sentence!(
-            "a node runs an older release of the cluster software; upgrade all nodes, and reload rgmanager on each"
-        ));
     }
     status.services.iter().find_map(blocks_leave)
 }

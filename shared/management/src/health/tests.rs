@@ -616,7 +616,6 @@ fn power_off_is_refused_while_a_node_could_not_leave_or_could_not_be_shut_down()
     };
     assert_eq!(review("", json!({ "protocol": 12 }), 3), "");
     for (pointer, fields, responding, expected) in [
-        ("", json!({ "protocol": 11 }), 3, "refused: a node runs an older release"),
         ("", json!({}), 0, "refused: no node responds"),
         ("", json!({}), 2, "refused: node3 is online, but its ricci does not respond"),
         ("/nodes/2", json!({ "online": false, "member": "absent" }), 2, "node3 does not respond."),

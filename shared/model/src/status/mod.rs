@@ -89,7 +89,7 @@ pub struct ClusterStatus {
     /// Absent from members of releases up to 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evidence: Option<Box<ClusterEvidence>>,
-    /// The lowest protocol of all members. Absent from members with protocol 10 or lower.
+    /// The lowest protocol of all members. Absent while this node has not joined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<u8>,
 }

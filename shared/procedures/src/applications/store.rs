@@ -7,7 +7,6 @@ use management::setup::applications::{ApplicationSpec, DataSharing, HostNeeds, I
 use management::setup::review::{Finding, warning};
 use model::conf::services::compose::{Application, NO_STORE, store_beside};
 use model::conf::types::{Conf, Service};
-use model::feature::Feature;
 use model::ids::{NodeName, ServiceName};
 use model::sentence;
 use model::sentence::Sentence;
@@ -17,7 +16,7 @@ use crate::runner::failure::{Failure, Result};
 use crate::runner::guard::too_old;
 
 pub(super) async fn is_supported(cluster: &dyn Cluster) -> bool {
-    cluster.view().await.live().is_some_and(|status| status.supports(Feature::VolumeStore))
+    cluster.view().await.live().is_some_and(|status| status.has_state())
 }
 
 pub(super) fn unsupported() -> Failure {

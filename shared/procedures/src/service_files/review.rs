@@ -6,7 +6,6 @@ use management::setup::review::{Review, error, warning};
 use management::wire::service_files::{CompareFiles, FileDifferences, Programs, file_list};
 use model::conf::services::service_files::{FileSet, is_within, objection, read_paths};
 use model::conf::types::{Conf, Service};
-use model::feature::Feature;
 use model::ids::{NodeName, ServiceName};
 use model::sentence;
 use schemars::JsonSchema;
@@ -141,10 +140,8 @@ impl SyncFiles {
         let view = cluster.view().await;
         let name = service.bare();
         let absent = || Failure::refused(sentence!("the cluster is not running, or has no service {name}", name));
-        let (own, status) = conf.service(service).zip(view.live()).ok_or_else(absent)?;
-        if !status.supports(Feature::ServiceFiles) {
-            return Err(Failure::refused(sentence!("files can be synchronized only when all nodes are upgraded")));
-        }
+        let (own, status) =
+            conf.service(service).zip(view.live().filter(|status| status.has_state())).ok_or_else(absent)?;
         let owner = status.service(service).and_then(|shown| shown.owner.as_ref().or(shown.last_owner.as_ref()));
         let (mut nodes, off): (Vec<_>, Vec<_>) =
             nodes_of(conf, std::slice::from_ref(service)).into_iter().partition(|node| view.is_member(node));

@@ -128,23 +128,6 @@ fn error_of_the_present_version_refuses_nothing() {
 }
 
 #[test]
-fn no_server_is_stopped_for_a_service_that_an_older_member_would_refuse() {
-    let plan = |fake: &Fake| -> Plan {
-        let wanted = json!({ "template": "redis", "name": "shop", "address": "10.0.0.6", "probe_port": 8008 });
-        let (wanted, text) = (serde_json::from_value(wanted).expect("entries"), fake.world().text.clone());
-        fake.get(templates::review(fake, &wanted, &text)).creation.into()
-    };
-    let with_protocol = |protocol| {
-        let mut world = three();
-        world.protocol = protocol;
-        world
-    };
-    let fake = Fake::new(with_protocol(9));
-    assert!(refusal(&fake, plan(&fake)).contains("does not support the attribute probe"));
-    changes(with_protocol(10), plan);
-}
-
-#[test]
 fn witness_and_network_work_end_as_previewed() {
     let witness = after(World::new(conf(4, WEB)), |fake| fake.get(Witness::plan(fake, Some("third"))).0.into());
     changes(witness, |fake| fake.get(Witness::plan(fake, None)).0.into());

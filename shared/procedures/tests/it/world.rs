@@ -128,7 +128,6 @@ pub(crate) struct World {
     pub(crate) is_in_maintenance: bool,
     pub(crate) fencing_works: bool,
     /// Of the oldest member.
-    pub(crate) protocol: u8,
     pub(crate) revision: u64,
     status: Option<Arc<ClusterStatus>>,
 }
@@ -184,7 +183,6 @@ impl World {
             most_down: 0,
             is_in_maintenance: false,
             fencing_works: true,
-            protocol: model::feature::PROTOCOL,
             revision: 0,
             status: None,
         };
@@ -270,7 +268,7 @@ impl World {
                 "cluster": "alpha", "at": self.now, "local": 1, "phase": "member", "locked": false,
                 "conf": { "version": self.conf.version, "digest": digest(&self.text) },
                 "quorum": { "quorate": 2 * online > self.conf.nodes.len() }, "waits_for_fencing_of": [],
-                "protocol": (!self.data.is_old).then_some(self.protocol),
+                "protocol": (!self.data.is_old).then_some(model::feature::PROTOCOL),
                 "nodes": Vec::from_iter(nodes), "services": Vec::from_iter(services),
             });
             self.status = Some(Arc::new(serde_json::from_value(status).expect("a status")));

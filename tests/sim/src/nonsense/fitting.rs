@@ -175,7 +175,8 @@ impl MessageAdapter<'_> {
             message @ (Message::Database { .. }
             | Message::MethodFinding { .. }
             | Message::LinkRestored { .. }
-            | Message::UpgradeRequired { .. }) => one(from, message),
+            | Message::UpgradeRequired { .. }
+            | Message::ReleaseUnsupported { .. }) => one(from, message),
             Message::Beat { number, promise, .. } => {
                 one(from, Message::Beat { incarnation: self.incarnation_of(from), number, promise })
             }

@@ -9,7 +9,6 @@ use engine::{DoubtCause, Event, MethodFinding};
 use machine::{clock, ticks};
 use model::agents::fence_arguments::may_be_false_switch;
 use model::conf::types::{Conf, FenceInstance, FenceMethod, Node};
-use model::feature::Feature;
 use model::ids::{NodeId, Time};
 use model::sentence;
 use model::sentence::Sentence;
@@ -300,13 +299,10 @@ impl Driver {
         };
         let expected = if has_answered { FenceState::Answered } else { FenceState::Silent };
         let differing = self.evidence.ledger.fence_answers().filter(|it| it.state != expected).filter(uses_device);
-        let mut differing: Vec<FenceEvidence> = differing.cloned().collect();
+        let differing: Vec<FenceEvidence> = differing.cloned().collect();
         for FenceEvidence { node, method, .. } in differing.clone() {
             self.share(Message::QueryDevice { node, method, has_answered });
         }
-        let all_repeat = self.clients.feed.status().supports(Feature::RepeatedQueries);
-        let me = self.name_of(self.replication.me);
-        differing.retain(|answer| all_repeat || answer.by.as_ref() == Some(&me));
         self.await_new_answers(differing, reply);
     }
 

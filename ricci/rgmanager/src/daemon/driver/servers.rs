@@ -10,7 +10,6 @@ use machine::mutex::lock;
 use machine::systemd::{self, is_needed_by_node};
 use model::agents::servers::{all_of, unit_of, units_of};
 use model::conf::types::Conf;
-use model::feature::Feature;
 use model::ids::{ServiceName, Time};
 use model::rhel6_text::ServiceState;
 use model::status::{ClusterStatus, Phase};
@@ -103,7 +102,7 @@ impl Driver {
         let granted = permits::granted(&state.permits);
         (&running | &state.free).difference(&granted).for_each(|unit| permits::grant(&state.permits, unit));
         granted.difference(&(&owned | &state.free)).for_each(|unit| permits::revoke(&state.permits, unit));
-        let may_guard = self.engine.replicated().is_some_and(|shared| shared.supports(Feature::StartGuards));
+        let may_guard = self.engine.replicated().is_some();
         if std::mem::replace(&mut state.may_guard, may_guard) != may_guard
             && let Some(conf) = &self.conf.model
         {

@@ -85,8 +85,6 @@ pub(super) struct Logins {
     pub(super) replication: String,
     /// Differs between databases.
     salt: String,
-    /// Earlier releases accept only the certificate with the quickly derived key.
-    has_older_member: bool,
 }
 
 /// A file with a certificate and its key, and one with the certificates of other copies.
@@ -96,12 +94,12 @@ pub(super) struct Tls {
 }
 
 /// A certificate and its key, in PEM.
-fn certificate(seed: &[u8], subject: Option<&str>) -> DriverResult<(String, String)> {
+fn certificate(seed: &[u8]) -> DriverResult<(String, String)> {
     /// An Ed25519 key in PKCS #8, without its 32 bytes (RFC 8410, section 7).
     const HEAD: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
     let made = rcgen::KeyPair::try_from([HEAD, seed].concat()).and_then(|key| {
         let mut parameters = rcgen::CertificateParams::new(vec!["replication".to_owned()])?;
-        subject.into_iter().for_each(|name| parameters.distinguished_name.push(rcgen::DnType::CommonName, name));
+        parameters.distinguished_name.push(rcgen::DnType::CommonName, "replication");
         Ok((parameters.self_signed(&key)?.pem(), key.serialize_pem()))
     });
     made.map_err(|error| format!("cannot create a certificate: {error}"))
@@ -122,7 +120,6 @@ impl Logins {
             client: read("user_password")?,
             replication: read("password")?,
             salt: format!("rgmanager replication key\n{}\n{}", ctx.job.database.name, ctx.job.lineage),
-            has_older_member: ctx.job.has_older_member,
         })
     }
 
@@ -138,11 +135,8 @@ impl Logins {
             self.replication.as_bytes(),
             &mut seed,
         );
-        let slow = certificate(&seed, Some("replication"))?;
-        let quick = certificate(&Sha256::digest(format!("rgmanager replication key\n{}", self.replication)), None)?;
-        let trusted = format!("{}{}", slow.0, quick.0);
-        let (own, key) = if self.has_older_member { quick } else { slow };
-        Ok(Tls { own: own + &key, trusted })
+        let (trusted, key) = certificate(&seed)?;
+        Ok(Tls { own: format!("{trusted}{key}"), trusted })
     }
 
     /// The lines for the network and for replication. `tls`: the paths of `certificates`.
@@ -186,14 +180,13 @@ mod tests {
 
     #[test]
     fn copies_have_the_same_certificate_only_with_the_same_password() {
-        let made = |password: &str, salt: &str, has_older_member| {
+        let made = |password: &str, salt: &str| {
             let (client, replication, salt) = ("c".into(), password.into(), salt.into());
-            Logins { client, replication, salt, has_older_member }.certificates().unwrap().own
+            Logins { client, replication, salt }.certificates().unwrap().own
         };
-        let first = made("one", "a", false);
-        assert_eq!(first, made("one", "a", false));
-        assert_ne!(first, made("two", "a", false));
-        assert_ne!(first, made("one", "b", false), "one table of guesses would serve for all databases");
-        assert_eq!(made("one", "a", true), made("one", "b", true));
+        let first = made("one", "a");
+        assert_eq!(first, made("one", "a"));
+        assert_ne!(first, made("two", "a"));
+        assert_ne!(first, made("one", "b"), "one table of guesses would serve for all databases");
     }
 }

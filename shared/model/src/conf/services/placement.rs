@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::agents::mapping::is_true;
 use crate::conf::cluster::connectivity::words;
 use crate::conf::document::{Document, ElementId};
-use crate::conf::types::{Conf, Node, Recovery, Service};
+use crate::conf::types::{Conf, Node, Service};
 use crate::ids::ServiceName;
 use crate::sentence;
 use crate::sentence::Sentence;
@@ -315,23 +315,6 @@ impl Conf {
     /// All rules that are elements.
     pub fn placement_rules(&self) -> Vec<PlacementRule> {
         self.list_rules().chain(self.services.iter().flat_map(Service::condition_rules)).collect()
-    }
-
-    /// An element or attribute of the placement rules that this configuration uses.
-    pub(crate) fn first_placement_rule(&self) -> Option<&'static str> {
-        let of_services = self.services.iter().flat_map(|service| {
-            [
-                (!service.rules.after.is_empty(), "after"),
-                (!service.rules.require.is_empty(), REQUIRE),
-                (!service.rules.prefer.is_empty(), PREFER),
-                (service.rules.demand.memory_mib.is_some(), "memory"),
-                (service.rules.demand.cpus.is_some(), "cpus"),
-                (service.depend.len() > 1, "depend=\"A, B\""),
-                (service.recovery == Recovery::Fence, "recovery=\"fence\""),
-            ]
-        });
-        let lists = [(!self.apart.is_empty(), APART), (!self.together.is_empty(), TOGETHER)];
-        lists.into_iter().chain(of_services).find(|(is_used, _)| *is_used).map(|(_, name)| name)
     }
 }
 

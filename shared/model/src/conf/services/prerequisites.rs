@@ -18,11 +18,6 @@ pub enum Prerequisite {
     Application { project: String },
 }
 
-/// Whether nodes report a prerequisite under this name.
-pub fn is_attribute(name: &str) -> bool {
-    name.starts_with(FOLDER_PREFIX) || name.starts_with(APPLICATION_PREFIX)
-}
-
 pub fn folder_attribute(name: &str) -> String {
     format!("{FOLDER_PREFIX}{name}")
 }

@@ -2,7 +2,6 @@
 
 use management::wire::servers::InspectServer;
 use management::wire::service_files::Programs;
-use model::feature::Feature;
 use model::ids::ServiceName;
 use procedures::templates::{RunningServers, ServiceTemplate};
 
@@ -38,7 +37,7 @@ impl App {
         let (of_server, running) = tokio::join!(Box::pin(of_server), Box::pin(self.running_servers(cluster)));
         let (unit, files) = of_server?;
         let snapshot = self.watchers.snapshot_or_unknown(cluster);
-        let can_synchronize = snapshot.live().is_some_and(|status| status.supports(Feature::ServiceFiles));
+        let can_synchronize = snapshot.live().is_some_and(|status| status.has_state());
         Ok(TemplateOffers { unit, running, files: can_synchronize.then_some(files) })
     }
 

@@ -56,11 +56,10 @@ mod tests {
     }
 
     #[test]
-    fn instance_is_no_parameter_and_needs_current_members() {
+    fn instance_is_no_parameter() {
         let conf = load(&conf("lb1", "lb2")).accept().unwrap();
         let resource = &conf.services[0].tree[0];
         assert_eq!(mapping::instance(resource), Some("lb1"));
         assert!(mapping::map(resource).unwrap().parameters.is_empty());
-        assert_eq!(crate::feature::missing(&conf, 7).map(|missing| missing.attribute), Some("__instance"));
     }
 }

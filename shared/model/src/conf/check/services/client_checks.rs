@@ -229,11 +229,4 @@ mod tests {
             ["a client check cannot be inside <ip>"]
         );
     }
-
-    #[test]
-    fn members_of_earlier_releases_cannot_use_a_configuration_with_checks() {
-        let conf = loaded("<ip address='10.0.0.9'/><clientcheck type='http'/>").conf.unwrap();
-        assert_eq!(crate::feature::missing(&conf, 7).map(|it| it.attribute), Some("clientcheck"));
-        assert_eq!(crate::feature::missing(&conf, crate::feature::PROTOCOL), None);
-    }
 }

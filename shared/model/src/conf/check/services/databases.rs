@@ -271,19 +271,6 @@ mod tests {
         assert_eq!((database.kind, database.mode), (DatabaseKind::Postgresql, ReplicationMode::Strict));
         assert_eq!((database.port, database.clients.len(), &*database.settings["work_mem"]), (5432, 2, "64MB"));
         assert_eq!(conf.services[0].tree.len(), 1);
-        assert_eq!(crate::feature::missing(&conf, 7).map(|it| it.attribute), Some("database"));
-    }
-
-    #[test]
-    fn access_rules_and_restarts_are_refused_while_a_member_would_ignore_them() {
-        for (inside, attribute) in [
-            ("<database name='db' type='postgresql'><access rule='host all ann all reject'/></database>", "access"),
-            ("<database name='db' type='redis' restart='1'/>", "restart"),
-        ] {
-            assert_eq!(errors(inside), [""; 0]);
-            let missing = [8, 9].map(|protocol| crate::feature::missing(&loaded(inside).conf.unwrap(), protocol));
-            assert_eq!(missing.map(|it| it.map(|it| it.attribute)), [Some(attribute), None]);
-        }
     }
 
     #[test]
