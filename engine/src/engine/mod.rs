@@ -30,7 +30,7 @@ use model::sentence;
 use model::sentence::Sentence;
 use model::status::{Fact, FactKind, FactSeverity, Outcome, Request, Subject};
 
-use self::membership::progress::{DaemonPhase, JoinProgress, LeaveProgress};
+use self::membership::progress::{DaemonPhase, JoinPhase, JoinProgress, LeaveProgress};
 use self::membership::ring::{QuorumRecord, QuorumReport, Ring};
 use self::watchdog::timers::{Countdown, GuestQuery, Lease};
 use self::without_fencing::AddressWatches;
@@ -243,7 +243,7 @@ impl Engine {
 
     /// When to send `Event::TimePassed` if no other event occurs first.
     pub fn next_timeout(&self, now: Time) -> Option<Time> {
-        let waits = self.joining.histories_open || (self.joined.is_none() && !self.joining.found_sent);
+        let waits = self.joining.histories_open || self.joining.phase.is_waiting();
         let silent =
             (waits && !self.view.is_empty()).then(|| self.view_at.plus_ms(SILENT_FOUNDER_MS)).filter(|at| *at > now);
         let reboot = self.reboot_at();
@@ -252,7 +252,7 @@ impl Engine {
             self.plan_at,
             self.pending_decisions.next_release(),
             next_check,
-            self.joining.repeat_at,
+            self.joining.attempt.repeat_at,
             silent,
             reboot,
             self.by_hand_latest(),
@@ -421,11 +421,8 @@ impl Engine {
         self.dirty = true;
         self.note_departures(now, left);
         self.findings_sent.clear();
-        self.joining.hellos.clear();
+        self.joining.forget_hellos();
         self.forget_pending_decisions();
-        self.joining.found_sent = false;
-        self.joining.buffer.clear();
-        self.joining.own_hello_seen = false;
         for (member, reason) in left {
             let seen = LossDetection {
                 at: self.loss_counts_from(now, member.node, *reason),
@@ -658,9 +655,10 @@ impl Engine {
     fn handle_corosync_lost(&mut self, now: Time, out: &mut EngineOutput) {
         self.stage = DaemonPhase::Cut;
         self.joined = None;
+        self.joining.phase = JoinPhase::Greeting;
         self.quorum = None;
         self.view.clear();
-        self.joining.repeat_at = None;
+        self.joining.attempt.repeat_at = None;
         self.dirty = true;
         self.runner.stop_all(ServicesToKeep::Nothing, &mut out.actions);
         let text = sentence!("corosync stopped; stopping all services on this node");
@@ -675,7 +673,7 @@ impl Engine {
             // The node was marked for fencing while it is alive. If the nodes that should fence it fail first, no
             // node could join one that has a state without being a member.
             let node = self.name_of(self.me);
-            self.demote(
+            self.discard_state(
                 now,
                 sentence!("{node} is about to be fenced, so it is stopping its services", node),
                 ServicesToKeep::Nothing,
@@ -705,8 +703,8 @@ impl Engine {
         self.send_targets(now, out);
         self.leave_by_steps(out);
         self.restart_by_steps(now, out);
-        self.found(now, out);
-        if self.joining.repeat_at.is_some_and(|at| at <= now) {
+        self.propose_cluster(now, out);
+        if self.joining.attempt.repeat_at.is_some_and(|at| at <= now) {
             self.send_hello(now, out);
         }
         self.decide(now, out);

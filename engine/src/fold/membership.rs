@@ -25,7 +25,7 @@ use crate::types::{Branch, Claim, ConfText, Incarnation, ViewTag};
 impl ReplicatedState {
     /// The initial state of a cluster, built from the hellos of its first members (law 5, architecture.md#the-law;
     /// intents: architecture.md#quorum).
-    pub(crate) fn found(
+    pub(crate) fn from_hellos(
         at: Time,
         conf: &Conf,
         conf_text: ConfText,

@@ -53,20 +53,20 @@ impl Engine {
         if mine.beats(theirs) {
             return;
         }
-        self.joining.rejoin = mine.describe_split(theirs, self.joining.partings.get(&from));
+        self.joining.attempt.rejoin = mine.describe_split(theirs, self.joining.partings.get(&from));
         let node = self.name_of(self.me);
         // The other side still waits for this node, so it has started nothing since the split (law 2).
         let is_spared = their_partition.is_some_and(|theirs| theirs.spared.contains(&self.me));
         if is_spared && tag.was_quorate {
             let text = sentence!("{node} rejoins after a network split; its services keep running", node);
-            self.demote(now, text, ServicesToKeep::Running, out);
+            self.discard_state(now, text, ServicesToKeep::Running, out);
         } else {
             let text = sentence!(
                 "{node} was on the losing side of a network split; it is stopping its services and will \
                      rejoin the cluster",
                 node
             );
-            self.demote(now, text, ServicesToKeep::Nothing, out);
+            self.discard_state(now, text, ServicesToKeep::Nothing, out);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! This node as a member of the group: joining and leaving, the ring, and quorum.
 
 mod cluster_stop;
+mod forming;
 mod joining;
 mod leaving;
 pub(crate) mod merging;
@@ -8,4 +9,5 @@ pub(crate) mod progress;
 mod quorum;
 mod releases;
 pub(super) mod ring;
+mod snapshots;
 mod votes;

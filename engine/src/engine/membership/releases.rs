@@ -8,6 +8,7 @@ use model::sentence;
 use model::sentence::Sentence;
 use model::status::{Alarm, AlarmKind, FactKind, Subject};
 
+use crate::engine::membership::progress::ReleaseConflict;
 use crate::engine::{Engine, EngineOutput};
 use crate::event::Action;
 use crate::message::{Hello, Message};
@@ -39,7 +40,7 @@ impl Engine {
     /// Leaves the cluster to members that work with a node that is too old for this one. This node stops its services
     /// and has no state. It repeats its hello, from which the members learn when they can recover each service.
     pub(super) fn step_aside(&mut self, now: Time, out: &mut EngineOutput) {
-        if std::mem::replace(&mut self.joining.has_stepped_aside, true) {
+        if self.joining.attempt.conflict.replace(ReleaseConflict::SteppedAside) == Some(ReleaseConflict::SteppedAside) {
             return;
         }
         let node = self.name_of(self.me);
@@ -47,7 +48,7 @@ impl Engine {
             "{node} cannot be a member together with a node whose release is too old, so it is stopping its services",
             node
         );
-        self.demote(now, text, ServicesToKeep::Nothing, out);
+        self.discard_state(now, text, ServicesToKeep::Nothing, out);
         for node in self.joining.hellos.keys().copied().collect::<Vec<_>>() {
             self.log_too_old(now, node, out);
         }
@@ -79,7 +80,8 @@ impl Engine {
 
     /// Members of a newer release have turned this node away.
     pub(super) fn handle_upgrade_required(&mut self, now: Time, out: &mut EngineOutput) {
-        if !std::mem::replace(&mut self.joining.is_turned_away, true) {
+        if self.joining.attempt.conflict.is_none() {
+            self.joining.attempt.conflict = Some(ReleaseConflict::TurnedAway);
             let text =
                 sentence!("this node cannot join: cluster.conf uses features of a newer release; upgrade this node");
             self.publish(now, out, Subject::Node(self.name_of(self.me)), FactKind::ConfRefused, text);

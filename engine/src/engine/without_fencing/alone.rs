@@ -38,7 +38,7 @@ impl Engine {
 
     /// When this node forms its provisional state. A daemon that finds such services running continues at once.
     pub(crate) fn start_alone_at(&self) -> Option<Time> {
-        if self.joined.is_some() || self.joining.found_sent || self.joining.awaits_all || !self.is_only_node() {
+        if !self.joining.phase.is_waiting() || self.joining.awaits_all || !self.is_only_node() {
             return None;
         }
         let conf = self.lone_conf()?;
@@ -55,11 +55,10 @@ impl Engine {
         if !self.is_alone() || (!has_company && self.quorum_here() == LocalQuorum::No) {
             return;
         }
-        self.joining.found_sent = false;
         let text = sentence!(
             "{node} is no longer isolated from the cluster; its services keep running",
             node = self.name_of(self.me)
         );
-        self.demote(now, text, ServicesToKeep::Running, out);
+        self.discard_state(now, text, ServicesToKeep::Running, out);
     }
 }
