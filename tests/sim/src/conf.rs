@@ -17,7 +17,7 @@ pub const STORE: &str = "store";
 pub const BASE: &str = "base";
 
 /// The protocol of the previous release, which runs beside this one during a rolling upgrade.
-pub const PREVIOUS_PROTOCOL: u8 = 12;
+pub const PREVIOUS_PROTOCOL: u8 = model::feature::OLDEST_PROTOCOL;
 
 /// The model from which a cluster.conf is generated.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -247,6 +247,14 @@ impl Spec {
         for domain in &mut self.domains {
             domain.priorities.truncate(nodes as usize);
             domain.priorities[0] += u32::from(domain.priorities.iter().all(|priority| *priority == 0));
+        }
+    }
+
+    /// Adds a node, which most failover domains get, too.
+    pub(crate) fn grow(&mut self, rng: &mut Rng) {
+        self.nodes += 1;
+        for domain in &mut self.domains {
+            domain.priorities.push([0, 1, 2, 3][rng.index(4)]);
         }
     }
 

@@ -3,6 +3,7 @@
 use engine::Event;
 use model::ids::{NodeId, ResourceName, ServiceName};
 
+use crate::checks::excuses::Excuse;
 use crate::sim::{Sim, Task};
 
 /// The shortest pause of a recovery, with room for the drift of clocks.
@@ -19,8 +20,10 @@ const WATCH_MS: u64 = 120_000;
 pub(crate) struct EarlyExits {
     resource: ResourceName,
     last_at: u64,
-    /// Since the last pause, or the last event that ends one.
+    /// Since the last pause.
     quick: u32,
+    /// The value of `quick` at the last event that ends a pause.
+    before_event: u32,
 }
 
 impl Sim {
@@ -51,7 +54,7 @@ impl Sim {
     /// The resource exits now, and after each start from now on.
     pub(crate) fn begin_early_exits(&mut self, resource: &ResourceName) {
         self.tell(|| format!("world: {resource} exits after each start"));
-        self.early_exits = Some(EarlyExits { resource: resource.clone(), last_at: 0, quick: 0 });
+        self.early_exits = Some(EarlyExits { resource: resource.clone(), last_at: 0, quick: 0, before_event: 0 });
         let running = self.nodes.iter().flat_map(|(&id, node)| node.running.iter().map(move |it| (id, it.clone())));
         for (id, (service, _)) in running.filter(|(_, it)| it.1 == *resource).collect::<Vec<_>>() {
             self.exit_early(id, &service, resource);
@@ -76,20 +79,22 @@ impl Sim {
         // Each copy has pauses of its own.
         if is_owner {
             exits.quick = if now - exits.last_at < PAUSE_MS { exits.quick + 1 } else { 0 };
+            exits.before_event = exits.before_event.min(exits.quick);
             exits.last_at = now;
         }
-        if exits.quick > QUICK_EXITS_MAX {
+        let (quick, since_event) = (exits.quick, exits.quick - exits.before_event);
+        if quick > QUICK_EXITS_MAX && !self.excuse(Excuse::PauseEnded, since_event <= QUICK_EXITS_MAX) {
             self.violate(|| format!("{resource} was started {QUICK_EXITS_MAX} times without a pause"));
         }
         self.resource_dies(node, service, resource);
     }
 
     /// These events end a pause on purpose.
-    pub(crate) fn excuse_quick_exits(&mut self, event: &Event) {
+    pub(crate) fn note_end_of_pause(&mut self, event: &Event) {
         let ends_pause = matches!(
             event,
             Event::MembershipChanged { .. } | Event::RequestReceived { .. } | Event::ConfOffered { .. }
         );
-        self.early_exits.iter_mut().filter(|_| ends_pause).for_each(|exits| exits.quick = 0);
+        self.early_exits.iter_mut().filter(|_| ends_pause).for_each(|exits| exits.before_event = exits.quick);
     }
 }

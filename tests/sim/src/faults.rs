@@ -420,6 +420,7 @@ impl Sim {
         // A leaving node accepts little besides stop requests.
         let (_, on, state) = working.min_by_key(|(leaving, id, _)| (*leaving, *id))?;
         let state = state.clone();
+        self.install_nodes(&state.conf);
         let is_unarmed = |lost: &engine::LostNode| {
             let tried = lost.last.iter().flat_map(|last| &last.devices);
             lost.boot.is_some() && tried.filter(|run| run.code != Some(0)).any(|run| run.agent == watchdog::AGENT)

@@ -18,6 +18,7 @@ pub mod checks;
 pub mod conf;
 pub mod crossings;
 pub mod databases;
+mod defects;
 mod early_exits;
 pub mod faults;
 pub mod laws;

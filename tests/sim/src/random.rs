@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use engine::law;
 use model::ids::{NodeId, ServiceName};
 
+use crate::checks::excuses::Excuse;
 use crate::checks::survival::FailureSample;
 use crate::conf::{STORE, Spec};
 use crate::databases::{Habits, Shortcut};
@@ -37,6 +38,7 @@ pub struct SeedResult {
     pub drawn: Vec<&'static str>,
     /// Those of them that took effect.
     pub effects: BTreeSet<&'static str>,
+    pub excuses: BTreeSet<Excuse>,
     pub violation: Option<String>,
     pub trace: Vec<String>,
 }
@@ -126,6 +128,7 @@ pub fn run_seed(seed: u64, options: &Options) -> SeedResult {
     }
     let drawn: Vec<&str> = rows.iter().map(|row| row.name).collect();
     let trace = sim.trace.take().map(|trace| trace.lines).unwrap_or_default();
+    let excuses = sim.excuses.get().clone();
     SeedResult {
         seed,
         steps: sim.steps,
@@ -133,6 +136,7 @@ pub fn run_seed(seed: u64, options: &Options) -> SeedResult {
         fingerprint: sim.rng.draw() ^ sim.steps.rotate_left(32) ^ sim.states.values().fold(0, |all, hash| all ^ hash),
         effects: sim.effects.into_iter().filter(|name| drawn.contains(name)).collect(),
         drawn,
+        excuses,
         violation: sim.violation,
         trace: trace.into_iter().map(|(at, line)| format!("{:>9.3} {line}", seconds(at))).collect(),
     }
@@ -273,7 +277,8 @@ fn trouble(sim: &mut Sim, spec: &mut Spec, rows: &[&Row]) {
     }
 }
 
-fn settle(sim: &mut Sim, steps_max: u64) {
+/// Ends all faults, and expects the cluster to recover.
+pub(crate) fn settle(sim: &mut Sim, steps_max: u64) {
     sim.heal();
     sim.databases.heal();
     sim.maintain();

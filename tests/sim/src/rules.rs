@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use engine::{Decision, ReplicatedState};
-use model::conf::services::placement::Dimension;
+use engine::{AfterStop, Decision, ReplicatedState, ServiceRecord};
+use model::conf::services::placement::{Condition, Dimension};
 use model::conf::types::{Conf, Service};
 use model::ids::{NodeId, NodeName, ServiceName, Time};
 use model::placement::is_allowed;
@@ -13,7 +13,6 @@ use model::placement::why::Assumption;
 use model::rhel6_text::ServiceState;
 use model::status::Command;
 
-use super::checks::goal;
 use crate::conf::{BASE, STORE, ServiceSpec, Spec};
 use crate::databases::DATABASE;
 use crate::rng::Rng;
@@ -115,9 +114,21 @@ fn draw_lists(services: &[&ServiceSpec], rng: &mut Rng) -> String {
 }
 
 /// The rules of a configuration, applied to the owners in a state.
-struct RuleChecker<'a> {
-    state: &'a ReplicatedState,
-    conf: &'a Conf,
+pub(crate) struct RuleChecker<'a> {
+    pub(crate) state: &'a ReplicatedState,
+    pub(crate) conf: &'a Conf,
+    /// A service is also on the nodes to which it may be moving.
+    counts_moves: bool,
+}
+
+impl<'a> RuleChecker<'a> {
+    pub(crate) fn of(state: &'a ReplicatedState, conf: &'a Conf) -> Self {
+        Self { state, conf, counts_moves: false }
+    }
+
+    pub(crate) fn counting_moves(state: &'a ReplicatedState, conf: &'a Conf) -> Self {
+        Self { state, conf, counts_moves: true }
+    }
 }
 
 impl RuleChecker<'_> {
@@ -126,19 +137,57 @@ impl RuleChecker<'_> {
     }
 
     fn is_on(&self, service: &ServiceName, node: NodeId) -> bool {
-        self.state.services.get(service).is_some_and(|it| it.owner == Some(node) || it.migration.arriving == Some(node))
+        self.state.services.get(service).is_some_and(|it| {
+            it.owner == Some(node)
+                || it.migration.arriving == Some(node)
+                || (self.counts_moves && may_move_to(it, node))
+        })
+    }
+
+    fn meets(&self, condition: &Condition, id: NodeId) -> bool {
+        self.conf.node_by_id(id).is_none_or(|node| {
+            let name = &condition.attribute;
+            let of_agent =
+                self.state.attributes.of_node(&node.name, name).filter(|_| !node.attributes.contains_key(name));
+            condition.is_met_by(node) || of_agent.is_some_and(|value| condition.accepts(value))
+        })
     }
 
     fn unmet_attribute(&self, service: &Service, id: NodeId) -> Option<String> {
-        let node = self.conf.node_by_id(id)?;
-        let of_agent =
-            |name| self.state.attributes.of_node(&node.name, name).filter(|_| !node.attributes.contains_key(name));
-        let unmet = service
-            .rules
-            .require
-            .iter()
-            .find(|it| !it.is_met_by(node) && !of_agent(&it.attribute).is_some_and(|value| it.accepts(value)));
-        unmet.map(|it| format!("it requires {}", it.text()))
+        service.rules.require.iter().find(|it| !self.meets(it, id)).map(|it| format!("it requires {}", it.text()))
+    }
+
+    /// Whether the node has another service, and one of the two is exclusive.
+    pub(crate) fn is_crowded(&self, service: &Service, node: NodeId) -> bool {
+        let mut others = self.conf.services.iter().filter(|it| it.name != service.name && self.is_on(&it.name, node));
+        others.any(|other| other.exclusive > 0 || service.exclusive > 0)
+    }
+
+    /// Whether the rules allow a start on the node, once the services that must give way have left it.
+    pub(crate) fn lets_start(&self, service: &Service, node: NodeId) -> bool {
+        let gives_way = |other: &&ServiceName| self.conf.precedence(other) > self.conf.precedence(&service.name);
+        self.unfit(service, node).or_else(|| self.split(service, node)).is_none()
+            && self.neighbours(service, node).iter().all(gives_way)
+    }
+
+    /// Whether a rule other than `<together>` excludes the node, or rates it lower than `chosen`.
+    pub(crate) fn keeps_away(&self, service: &Service, node: NodeId, chosen: NodeId) -> bool {
+        let demerits = |id: NodeId| {
+            let unmet = Vec::from_iter(service.rules.prefer.iter().map(|it| !self.meets(it, id)));
+            (unmet, self.conf.apart_from(&service.name, false).filter(|other| self.is_on(other, id)).count())
+        };
+        // An earlier service that is about to start may need the node.
+        let may_claim = |other: &ServiceName| {
+            self.conf.precedence(other) < self.conf.precedence(&service.name)
+                && self
+                    .state
+                    .services
+                    .get(other)
+                    .is_some_and(|it| it.owner.is_none() && it.state != ServiceState::Disabled)
+        };
+        self.unfit(service, node).or_else(|| self.shared(service, node)).is_some()
+            || demerits(node) > demerits(chosen)
+            || self.conf.apart_from(&service.name, true).any(may_claim)
     }
 
     /// The services on the node that must be apart from this one.
@@ -188,30 +237,11 @@ impl RuleChecker<'_> {
                 .or_else(|| self.split(service, owner))
                 .map(|why| format!("{name} runs on n{owner}, but {why}"));
         }
-        if record.state == ServiceState::Disabled || service.copies {
-            return None;
-        }
-        if record.state != ServiceState::Stopped || record.pause.parked {
-            let has_node = self.nodes().any(|node| is_allowed(self.conf, service, node));
-            return has_node.then(|| format!("{name} is {}: {}", record.state.name(), record.reason.text()));
-        }
-        let is_started = |other| goal::is_up(self.state, other);
-        // Other modes of the simulator check these.
-        let is_plain = service.needs.is_empty() && service.database.is_none() && record.round.tried.is_empty();
-        let is_crowded = |node: NodeId| {
-            let mut others = self.conf.services.iter().filter(|other| self.is_on(&other.name, node));
-            others.any(|other| other.exclusive > 0 || service.exclusive > 0)
-        };
-        let gives_way = |other: &&ServiceName| self.conf.precedence(other) > self.conf.precedence(name);
-        let could_run = |node: &NodeId| {
-            is_allowed(self.conf, service, *node)
-                && (!service.promotes() || goal::keeps_ready(self.state, self.conf, name, *node))
-                && !is_crowded(*node)
-                && self.unfit(service, *node).or_else(|| self.split(service, *node)).is_none()
-                && self.neighbours(service, *node).iter().all(gives_way)
-        };
-        let node = self.nodes().find(could_run).filter(|_| is_plain && service.depend.iter().all(is_started))?;
-        Some(format!("{name} stays down, but n{node} could run it"))
+        let is_settled =
+            record.state == ServiceState::Disabled || (record.state == ServiceState::Stopped && !record.pause.parked);
+        let has_node = self.nodes().any(|node| is_allowed(self.conf, service, node));
+        (!is_settled && !service.copies && has_node)
+            .then(|| format!("{name} is {}: {}", record.state.name(), record.reason.text()))
     }
 
     fn nodes(&self) -> impl Iterator<Item = NodeId> {
@@ -219,12 +249,26 @@ impl RuleChecker<'_> {
     }
 }
 
+/// Whether a request, a decision or its recovery leads the service to this node.
+fn may_move_to(record: &ServiceRecord, node: NodeId) -> bool {
+    let is_requested = match record.order.as_ref().map(|order| &order.request.command) {
+        Some(Command::Relocate { to: Some(to), .. } | Command::Migrate { to, .. }) => to.0 == format!("n{node}"),
+        _ => false,
+    };
+    let is_decided = match record.state {
+        ServiceState::Stopping => record.stop.after == AfterStop::Relocate { to: Some(node) },
+        ServiceState::Recovering => [record.round.prefer, record.round.avoid, record.last_owner].contains(&Some(node)),
+        _ => false,
+    };
+    is_requested || is_decided || record.copies.next.is_some_and(|next| next.on == node)
+}
+
 /// The rule that a decision would break.
 pub(crate) fn broken_by(state: &ReplicatedState, conf: &Conf, decision: &Decision) -> Option<String> {
     let (Decision::Start { service, on, .. } | Decision::Migrate { service, to: on, .. }) = decision else {
         return None;
     };
-    let (judge, service) = (RuleChecker { state, conf }, conf.service(service).filter(|it| conf.has_rules(&it.name))?);
+    let (judge, service) = (RuleChecker::of(state, conf), conf.service(service).filter(|it| conf.has_rules(&it.name))?);
     // Guests that are kept together migrate one after the other.
     let split = || judge.split(service, *on).filter(|_| matches!(decision, Decision::Start { .. }));
     let why = judge.unfit(service, *on).or_else(|| judge.shared(service, *on)).or_else(split)?;
@@ -233,7 +277,7 @@ pub(crate) fn broken_by(state: &ReplicatedState, conf: &Conf, decision: &Decisio
 
 /// What is wrong with a service that has rules, if the cluster is at rest.
 pub(crate) fn wrong_at_rest(state: &ReplicatedState, conf: &Conf, service: &Service) -> Option<String> {
-    RuleChecker { state, conf }.wrong_at_rest(service)
+    RuleChecker::of(state, conf).wrong_at_rest(service)
 }
 
 impl Sim {
@@ -291,7 +335,8 @@ impl Sim {
             let changes = epoch(&after).saturating_sub(epoch(&before));
             let flaps =
                 (changes > STARTS_MAX * EPOCHS_PER_START).then(|| format!("{} changed {changes} times", service.name));
-            if let Some(wrong) = flaps.or_else(|| wrong_at_rest(&after, &conf, service)) {
+            let wrong = flaps.or_else(|| wrong_at_rest(&after, &conf, service));
+            if let Some(wrong) = wrong.or_else(|| self.needless_outage(&after, &conf, service)) {
                 self.violate(|| wrong);
             }
         }

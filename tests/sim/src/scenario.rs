@@ -72,13 +72,15 @@ pub(crate) struct Stage<'a> {
     confs: &'a Path,
     /// The newest cluster.conf.
     text: String,
+    /// A defect: the engines read another first configuration than this one.
+    meant: Option<ConfText>,
     sim: Option<Sim>,
     detailed: bool,
 }
 
 impl<'a> Stage<'a> {
     pub(crate) fn new(confs: &'a Path, detailed: bool) -> Self {
-        Self { confs, text: String::new(), sim: None, detailed }
+        Self { confs, text: String::new(), meant: None, sim: None, detailed }
     }
 
     pub(crate) fn perform(&mut self, line: &str) -> Result<()> {
@@ -94,6 +96,10 @@ impl<'a> Stage<'a> {
                 Ok(())
             }
             ["set", tag, name, attribute] if self.sim.is_none() => self.set(tag, name, attribute),
+            ["defect", "misread", tag, name, attribute] if self.sim.is_none() => {
+                self.meant = Some(self.conf()?);
+                self.set(tag, name, attribute)
+            }
             _ => {
                 if self.sim.is_none() {
                     self.sim = Some(self.begin()?);
@@ -161,6 +167,7 @@ impl<'a> Stage<'a> {
         let params = Params::calm(nodes == 2);
         let mut sim = Sim::new(params, Rng::calm(), law::check, u32::try_from(nodes)?, &conf);
         sim.witness.exists = nodes == 2 && self.text.contains("<qdevice") && self.text.contains("<database");
+        self.meant.iter().for_each(|meant| sim.misread(&conf, meant));
         sim.trace = Some(if self.detailed { Trace::detailed() } else { Trace::default() });
         Ok(sim)
     }
@@ -360,6 +367,8 @@ impl<'a> Stage<'a> {
                 sim.set_attribute(parse_node(node)?, name, Some(value.as_str()).filter(|value| *value != "nothing"));
             }
             ["rogue", node, ref decision @ ..] => crate::rogue::send(sim, parse_node(node)?, decision)?,
+            ["defect", ref words @ ..] => sim.plant(words)?,
+            ["repair"] => crate::random::settle(sim, u64::MAX),
             ["heal"] => sim.heal_network(),
             ["kill", node] => sim.kill_daemon(parse_node(node)?),
             ["kill", "corosync", node] => sim.stop_corosync(parse_node(node)?),

@@ -11,13 +11,18 @@ use model::conf::types::{Conf, Service};
 use model::ids::{BootId, ConfDigest, ConfVersion, NodeId, RequestId, ResourceName, ServiceName, Time};
 use model::status::Command;
 
+use crate::checks::excuses::UsedExcuses;
+use crate::checks::placement::Placements;
+use crate::checks::versions::Activations;
 use crate::databases::Databases;
+use crate::defects::DaemonDefect;
 use crate::meter::Meter;
 use crate::rng::Rng;
 use crate::rogue::Rogue;
 use crate::swarm::FeatureDetector;
 use crate::without_fencing::ServiceNetwork;
 use crate::world::cpg::{Cpg, CpgEvent, Position, RingId};
+use crate::world::node_changes::NodeChanges;
 use crate::world::params::Params;
 use crate::world::quorum::is_quorate;
 use crate::world::targets::{TargetMoves, View};
@@ -291,7 +296,8 @@ pub struct Sim {
     next_key: u64,
     next_pid: u32,
     pub asked: BTreeMap<RequestId, TrackedRequest>,
-    pub offers: BTreeMap<u64, bool>,
+    /// The new configurations without a response, with the daemon that has received each.
+    pub(crate) open_offers: BTreeMap<u64, (NodeId, u32)>,
     /// Overrides of agent behaviour, by node (or all), resource and operation.
     pub behaviours: BTreeMap<(Option<NodeId>, ResourceName, Operation), Behaviour>,
     /// Fence methods that do not work, by victim (or all).
@@ -310,20 +316,18 @@ pub struct Sim {
     pub slow_disks: BTreeSet<NodeId>,
     /// Hash of the replicated state by branch and position.
     pub states: BTreeMap<(u64, Position), u64>,
-    pub versions: BTreeMap<ConfVersion, ConfDigest>,
+    pub(crate) activations: Activations,
     /// Services that operators have disabled, by instance.
     pub disabled: BTreeMap<ServiceName, DisabledService>,
     /// Histories that have begun.
     pub(crate) founded: BTreeSet<History>,
-    /// The cluster was founded by fewer daemons than would be quorate: newer intents and configurations of the others
-    /// may be lost (they are lost with the others anyway if those never come back).
-    pub founded_by_few: bool,
-    /// Failover domains that have changed; running services stay where the old definition placed them.
-    pub changed_domains: BTreeSet<String>,
+    /// Those that half of the nodes or fewer have begun. They may lack the newest configuration of the others.
+    pub(crate) founded_by_few: BTreeSet<History>,
+    pub(crate) placements: Placements,
+    pub(crate) excuses: UsedExcuses,
+    pub(crate) node_changes: NodeChanges,
     pub(crate) target_moves: TargetMoves,
     pub(crate) confs: BTreeMap<ConfDigest, Arc<Conf>>,
-    /// Nodes were demoted or founded a new history, so accepted requests may be lost.
-    pub histories_lost: bool,
     pub(crate) early_exits: Option<crate::early_exits::EarlyExits>,
     /// Services whose stop has gone wrong on a node, by instance.
     pub(crate) failed_stops: BTreeSet<(NodeId, ServiceName)>,
@@ -356,6 +360,7 @@ pub struct Sim {
     pub(crate) tokens: Tokens,
     pub network: ServiceNetwork,
     pub(crate) rogue: Rogue,
+    pub(crate) daemon_defect: Option<(NodeId, DaemonDefect)>,
     /// The faults that occur at random, in so many of 1,000 cases.
     pub(crate) rates: BTreeMap<&'static str, u64>,
     /// The features and faults that have taken effect.
@@ -401,7 +406,7 @@ impl Sim {
             next_key: 0,
             next_pid: 100,
             asked: BTreeMap::new(),
-            offers: BTreeMap::new(),
+            open_offers: BTreeMap::new(),
             behaviours: BTreeMap::new(),
             broken_fences: BTreeSet::new(),
             lying_fences: BTreeSet::new(),
@@ -411,14 +416,15 @@ impl Sim {
             full_disks: BTreeSet::new(),
             slow_disks: BTreeSet::new(),
             states: BTreeMap::new(),
-            versions: BTreeMap::new(),
+            activations: BTreeMap::new(),
             disabled: BTreeMap::new(),
             founded: BTreeSet::new(),
-            founded_by_few: false,
-            changed_domains: BTreeSet::new(),
+            founded_by_few: BTreeSet::new(),
+            placements: Placements::new(),
+            excuses: UsedExcuses::default(),
+            node_changes: NodeChanges::default(),
             target_moves: TargetMoves::new(),
             confs: BTreeMap::new(),
-            histories_lost: false,
             early_exits: None,
             failed_stops: BTreeSet::new(),
             hidden_need: None,
@@ -440,6 +446,7 @@ impl Sim {
             tokens: Tokens::default(),
             network: ServiceNetwork::default(),
             rogue: Rogue(None),
+            daemon_defect: None,
             rates: BTreeMap::new(),
             effects: BTreeSet::new(),
             awaited: Vec::new(),
@@ -451,7 +458,7 @@ impl Sim {
         sim
     }
 
-    fn add_node(&mut self, id: NodeId, conf: &ConfText) {
+    pub(crate) fn add_node(&mut self, id: NodeId, conf: &ConfText) {
         let skew_ms = if self.rng.chance(200) { self.rng.below(3000) } else { 0 };
         let node = Node {
             power: false,
@@ -605,16 +612,6 @@ impl Sim {
         self.next_pid
     }
 
-    /// Whether any configuration so far had an exclusive service.
-    pub fn has_known_exclusive_service(&self) -> bool {
-        self.confs.values().any(|conf| conf.services.iter().any(|service| service.exclusive > 0))
-    }
-
-    /// Whether any configuration so far had a service with copies.
-    pub(crate) fn has_known_copies(&self) -> bool {
-        self.confs.values().any(|conf| !conf.services_with_copies().is_empty())
-    }
-
     /// A configuration, compiled once.
     pub fn conf(&mut self, text: &ConfText) -> Option<Arc<Conf>> {
         if let Some(conf) = self.confs.get(&text.digest) {
@@ -740,6 +737,11 @@ impl Sim {
             daemon.position = Some(position);
         }
         self.note(|| format!("  n{node} takes {}", describe(&told)));
+        if let CpgEvent::Message { message, .. } = &told
+            && let Message::Decide(decide) = &**message
+        {
+            self.note_placement(node, &decide.decision);
+        }
         let doubts = match &told {
             CpgEvent::Message { from, message } => self.doubts(node, *from, message),
             _ => None,
@@ -827,7 +829,7 @@ impl Sim {
 
     pub(crate) fn count_votes(&mut self, members: &[NodeId]) {
         let Some((RingId { seq, .. }, _)) = members.first().and_then(|node| self.cpg.ring(*node)) else { return };
-        let expected = self.nodes.len();
+        let expected = self.expected_nodes(members);
         let all = members.len() == expected;
         // One member that has seen all nodes ends the wait for the whole ring.
         let seen = all || members.iter().any(|id| self.nodes.get(id).is_some_and(|node| !node.waits_for_all));
@@ -868,7 +870,8 @@ impl Sim {
         }
         self.note(|| format!("  n{node} is told ring {ring_seq} is {}quorate", if quorate { "" } else { "not " }));
         let has_device = self.witness.exists;
-        let expected = u32::try_from(self.nodes.len() + usize::from(has_device)).ok();
+        let members = self.cpg.ring(node).map(|(_, members)| members.to_vec()).unwrap_or_default();
+        let expected = u32::try_from(self.expected_nodes(&members) + usize::from(has_device)).ok();
         let (votes, votes_expected) = (Some(votes + u32::from(self.has_voting_device() && quorate)), expected);
         self.happen(node, Event::QuorumChanged { ring_seq, quorate, votes, votes_expected, members: Vec::new() });
     }

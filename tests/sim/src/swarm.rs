@@ -135,6 +135,8 @@ pub const FAULTS: &[Row] = &[
     row("fence-node", 200, &[], Every((5_000, 65_000), |sim, node| sim.draw_fencing_by_hand(node))),
     row("leave", 600, &[], Major(2, Sim::leave)),
     row("upgrade", 600, &[], Major(2, Sim::upgrade)),
+    row("added-node", 150, &[], Series(Sim::draw_added_node)),
+    row("removed-node", 200, &[], Series(Sim::draw_removed_node)),
 ];
 
 /// The features, then the faults.

@@ -8,8 +8,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use anyhow::{Context as _, bail};
-use clap::Parser;
 use clap::builder::PossibleValuesParser;
+use clap::{Parser, ValueEnum as _};
+use sim::checks::excuses::Excuse;
 use sim::checks::survival::FailureSample;
 use sim::databases::Shortcut;
 use sim::random::{Defect, FalseAssumption, Options, SeedResult, run_seed};
@@ -168,6 +169,12 @@ fn main() -> anyhow::Result<ExitCode> {
         let (drawn, effects) = found.rows.get(row.name).copied().unwrap_or_default();
         writeln!(out, "{:<22}{drawn:>8}{effects:>13}", row.name)?;
     }
+    writeln!(out, "\n{:<26}{:>8}{:>9}", "excuse", "seeds", "share")?;
+    for excuse in Excuse::value_variants() {
+        let seeds = found.excuses.get(excuse).copied().unwrap_or_default();
+        let permille = seeds * 1000 / found.seeds.max(1);
+        writeln!(out, "{:<26}{seeds:>8}{:>5}.{} %", excuse_name(*excuse), permille / 10, permille % 10)?;
+    }
     writeln!(
         out,
         "{} seeds, {} steps, {} simulated hours in {seconds:.1} s; {} violations",
@@ -180,6 +187,10 @@ fn main() -> anyhow::Result<ExitCode> {
         writeln!(out, "to reproduce, add: --seed {first} --trace")?;
     }
     Ok(if found.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn excuse_name(excuse: Excuse) -> String {
+    excuse.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
 fn cross(every: usize, continues: bool) -> anyhow::Result<ExitCode> {
@@ -224,6 +235,8 @@ struct RunSummary {
     simulated_ms: u64,
     /// In how many seeds each feature and fault was drawn, and took effect.
     rows: BTreeMap<&'static str, (u64, u64)>,
+    /// How many seeds have used each excuse.
+    excuses: BTreeMap<Excuse, u64>,
     /// The seeds with a violation.
     violations: Vec<u64>,
 }
@@ -252,6 +265,7 @@ fn run_all(arguments: &Arguments, options: &Options) -> RunSummary {
                         *drawn += 1;
                         *effects += u64::from(verdict.effects.contains(name));
                     }
+                    verdict.excuses.iter().for_each(|excuse| *found.excuses.entry(*excuse).or_default() += 1);
                     if let Some(violation) = &verdict.violation {
                         // The exit code reports the violation, too.
                         let _ = writeln!(std::io::stdout(), "seed {seed}, step {}: {violation}", verdict.steps);
@@ -280,6 +294,7 @@ fn show(seed: u64, options: &Options, trace: bool) -> anyhow::Result<ExitCode> {
     let (effective, idle): (Vec<&str>, Vec<&str>) = verdict.drawn.iter().partition(|it| verdict.effects.contains(*it));
     writeln!(out, "drawn, and took effect: {}", effective.join(", "))?;
     writeln!(out, "drawn, without effect: {}", idle.join(", "))?;
+    writeln!(out, "excuses: {}", Vec::from_iter(verdict.excuses.iter().copied().map(excuse_name)).join(", "))?;
     match verdict.violation {
         Some(violation) => {
             writeln!(out, "seed {seed}, step {}: {violation}", verdict.steps)?;

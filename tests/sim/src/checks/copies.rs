@@ -7,6 +7,7 @@ use model::conf::types::{Conf, Service};
 use model::ids::{NodeId, ServiceName};
 use model::rhel6_text::ServiceState;
 
+use crate::checks::excuses::Excuse;
 use crate::checks::goal::waits_for_dependency;
 use crate::sim::Sim;
 
@@ -38,7 +39,10 @@ impl Sim {
         let user = node.started.iter().find(|(name, trees)| {
             let instance = trees.first().map_or(*name, Service::instance);
             let has_failed = self.failed_stops.contains(&(id, instance.clone()));
-            *instance != run.instance && trees.iter().all(needs) && self.is_busy(id, instance) && !has_failed
+            *instance != run.instance
+                && trees.iter().all(needs)
+                && self.is_busy(id, instance)
+                && !self.excuse(Excuse::FailedStop, has_failed)
         });
         if let Some(user) = user.map(|(name, _)| name.clone()) {
             self.violate(|| format!("n{id} stops its copy of {} while {user} needs it", run.service));
@@ -54,7 +58,7 @@ impl Sim {
     ) -> Option<String> {
         let name = &service.name;
         let is_settled = matches!(record.state, ServiceState::Started | ServiceState::Disabled);
-        if record.is_stuck() {
+        if self.excuse(Excuse::FailedStop, record.is_stuck()) {
             return None;
         }
         if !is_settled || record.owner.is_some() {

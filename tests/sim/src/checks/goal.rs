@@ -3,19 +3,28 @@
 
 use std::collections::BTreeSet;
 
-use engine::placement::{RatingContext, RatingLevel, level};
 use engine::{CopyState, ReplicatedState};
 use model::conf::services::start_order;
 use model::conf::types::{Conf, Resource};
 use model::ids::{NodeId, ResourceName, ServiceName};
 use model::rhel6_text::ServiceState;
-use model::status::{Placement, Reason, ResourceState};
+use model::status::ResourceState;
 
+use crate::checks::excuses::Excuse;
 use crate::sim::Sim;
 
 impl Sim {
-    /// The conditions that are not met yet.
+    /// The conditions that are not met yet. Excuses count only once all conditions are met.
     pub fn unmet(&mut self) -> Vec<String> {
+        let used = self.excuses.get().clone();
+        let unmet = self.find_unmet();
+        if !unmet.is_empty() {
+            *self.excuses.get() = used;
+        }
+        unmet
+    }
+
+    fn find_unmet(&mut self) -> Vec<String> {
         let mut unmet = Vec::new();
         let all: Vec<NodeId> = self.nodes.keys().copied().collect();
         let Some(state) = self.daemon(all[0]).and_then(|daemon| daemon.engine.replicated()).cloned() else {
@@ -78,12 +87,12 @@ impl Sim {
         if service.copies {
             return self.unmet_by_copies((state, conf), service, record);
         }
-        let online: Vec<NodeId> = state.members.iter().filter(|(_, member)| member.clean).map(|(&id, _)| id).collect();
         match record.state {
             ServiceState::Disabled => {
                 let runs = self.nodes.keys().find(|id| self.is_busy(**id, instance))?;
                 // Disabling a failed service completes even if its stop fails again.
-                (record.owner != Some(*runs)).then(|| format!("{name} is disabled but runs on n{runs}"))
+                (!self.excuse(Excuse::FailedStop, record.owner == Some(*runs)))
+                    .then(|| format!("{name} is disabled but runs on n{runs}"))
             }
             ServiceState::Started => {
                 let owner = record.owner?;
@@ -134,45 +143,13 @@ impl Sim {
                 if let Some(needs) = needs.find(|needs| !there(*needs)) {
                     return Some(format!("{name} is started although {needs}, on which it depends, is not"));
                 }
-                let situation = RatingContext { online: &online, owner: Some(owner), running: true };
-                let best = online.iter().map(|&id| level(conf, service, id, situation)).max()?;
-                let here = level(conf, service, owner, situation);
-                let kept_by_rule = service.domain.as_ref().is_some_and(|domain| self.changed_domains.contains(&domain.0))
-                    || service.exclusive > 0
-                    // Placement rules come before the failover domain.
-                    || conf.has_rules(name)
-                    // The preferred node may have lacked the data.
-                    || service.database.is_some()
-                    || service.promotes()
-                    // The preferred node may have lacked a copy.
-                    || self.has_known_copies()
-                    // Includes a removed one: it kept other services away, and running services move only when a node
-                    // joins (rhel6.md#cluster-events).
-                    || self.has_known_exclusive_service()
-                    // A service that has been flapping stays in place.
-                    || record.moves.for_targets.len() > 1
-                    || !placed_by_policy(&record.reason);
-                // A move would stop the service, and it could not start again.
-                (here < best && !kept_by_rule && !waits_for_dependency(state, service))
-                    .then(|| format!("{name} runs on n{owner}, which is not where its domain wants it"))
+                let better = self.missed_failback(state, conf, service)?;
+                let reason = record.reason.text();
+                Some(format!(
+                    "{name} runs on n{owner} ({reason}), which is not where its domain wants it: on n{better}"
+                ))
             }
-            other => {
-                let situation = RatingContext { online: &online, owner: None, running: false };
-                let is_allowed = |id| level(conf, service, id, situation) > RatingLevel::Illegal;
-                let has_copy = |id| !service.promotes() || keeps_ready(state, conf, name, id);
-                let place = online
-                    .iter()
-                    .any(|&id| is_allowed(id) && has_copy(id) && self.has_needed_copies(state, service, id));
-                let exclusive = service.exclusive > 0 || conf.services.iter().any(|other| other.exclusive > 0);
-                (place && !waits_for_dependency(state, service) && !exclusive && !conf.has_rules(name)).then(|| {
-                    format!(
-                        "{name} is {} (parked {}, because {})",
-                        other.name(),
-                        record.pause.parked,
-                        record.reason.text()
-                    )
-                })
-            }
+            _ => self.needless_outage(state, conf, service),
         }
     }
 
@@ -182,30 +159,17 @@ impl Sim {
                 unmet.push(format!("{} was accepted and has no outcome", record.id));
             }
         }
-        for (id, asked) in &self.asked {
+        for (id, asked) in self.asked.iter().filter(|(_, asked)| self.lives(asked.node, asked.pid)) {
             match asked.accepted {
-                None if self.lives(asked.node, asked.pid) => unmet.push(format!("{id} was never answered")),
-                // A request accepted on the losing side of a split is lost with that history.
-                Some(true) if !asked.finished && !self.histories_lost && self.lives(asked.node, asked.pid) => {
-                    let known = state.requests.iter().any(|record| record.id == *id);
-                    if !known && state.history == 1 {
-                        unmet.push(format!("{id} was accepted and is forgotten"));
-                    }
+                None => unmet.push(format!("{id} was never answered")),
+                Some(true) if !asked.finished && state.requests.iter().all(|record| record.id != *id) => {
+                    unmet.push(format!("{id} was accepted and is forgotten"));
                 }
-                _ => {}
+                Some(_) => {}
             }
         }
-        let open = self.offers.values().filter(|answered| !**answered).count();
-        if open > 0 && self.nodes.values().all(|node| node.boots == 1) && self.steps > 0 {
-            // An offer may stay unanswered only if its daemon was killed.
-            let killed = self
-                .nodes
-                .values()
-                .filter_map(|node| node.daemon.as_ref())
-                .any(|daemon| daemon.pid > 100 + u32::try_from(self.nodes.len()).unwrap_or(0));
-            if !killed {
-                unmet.push("a new configuration was never answered".to_owned());
-            }
+        for (node, _) in self.open_offers.values().filter(|(node, pid)| self.lives(*node, *pid)) {
+            unmet.push(format!("a new configuration was never answered by n{node}"));
         }
     }
 }
@@ -243,10 +207,4 @@ pub(crate) fn is_up(state: &ReplicatedState, service: &ServiceName) -> bool {
 
 pub(crate) fn waits_for_dependency(state: &ReplicatedState, service: &model::conf::types::Service) -> bool {
     service.depend.iter().any(|needs| !is_up(state, needs))
-}
-
-fn placed_by_policy(reason: &Reason) -> bool {
-    let Reason::Placed { because, placement, .. } = reason else { return false };
-    let free = matches!(**because, Reason::Autostart | Reason::OwnerFenced { .. } | Reason::OwnerLeft { .. });
-    free && matches!(placement, Placement::DomainScore | Placement::FewestServices | Placement::LowestId)
 }

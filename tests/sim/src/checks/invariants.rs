@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 
-use engine::{Action, ConfText, Decision, Engine, Event, Message, Operation, Run, ServiceRecord};
+use engine::{Action, Decision, Engine, Event, Message, Operation, Run, ServiceRecord};
 use model::conf::types::Conf;
 use model::ids::{NodeId, RequestId, ServiceName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::status::{Command, Reason};
 
+use crate::checks::excuses::Excuse;
 use crate::checks::goal::keeps_ready;
-use crate::sim::{DisabledService, Disk, History, Sim};
+use crate::sim::{Disk, History, Sim};
 
 /// The violations that a decision would cause if applied, and the number of decisions applied before it.
 pub(crate) struct Doubts {
@@ -113,7 +114,7 @@ impl Sim {
         }
     }
 
-    fn owns(&self, id: NodeId, service: &ServiceName) -> bool {
+    pub(crate) fn owns(&self, id: NodeId, service: &ServiceName) -> bool {
         let state = self.daemon(id).and_then(|daemon| daemon.engine.replicated());
         state.and_then(|state| state.services.get(service)).is_some_and(|record| record.owner == Some(id))
     }
@@ -144,14 +145,14 @@ impl Sim {
         let record = state.and_then(|state| state.services.get(service));
         // Its copies start before it has an owner.
         let promotes = conf.as_ref().and_then(|conf| conf.service(service)).is_some_and(|it| it.promotes());
+        let is_rejoining = self.daemon(id).is_some_and(|it| it.quorate_told && it.engine.replicated().is_none());
         match record {
             Some(record) if record.owner == Some(id) => self.check_start(id, run),
             Some(record) if record.copies.next.is_some_and(|it| it.on == id) && !record.frozen => {}
             Some(record)
                 if (record.is_in_use() || promotes)
                     && state.zip(conf).is_some_and(|it| keeps_ready(it.0, &it.1, service, id)) => {}
-            // The start of a copy continues while its node rejoins after a split, and has no state.
-            None if self.daemon(id).is_some_and(|it| it.quorate_told && it.engine.replicated().is_none()) => {}
+            None if self.excuse(Excuse::StartWhileRejoining, is_rejoining) => {}
             _ => self.violate(|| format!("n{id} starts {} of {service}, which does not move there", run.resource.name)),
         }
     }
@@ -162,8 +163,10 @@ impl Sim {
         if self.skips_fencing(id, service) {
             self.note_start_without_fencing(id, run);
         }
-        let runs_it =
-            |other: &NodeId| self.is_busy_alone(*other, &run.instance) && !self.may_run_twice(id, *other, run);
+        let runs_it = |other: &NodeId| {
+            self.is_busy_alone(*other, &run.instance)
+                && !self.excuse(Excuse::SplitWithoutFencing, self.may_run_twice(id, *other, run))
+        };
         if let Some(other) = others.into_iter().find(runs_it) {
             self.violate(|| format!("{service} is being started on n{id} while it runs on n{other}"));
         }
@@ -203,9 +206,10 @@ impl Sim {
         let exclusive = |name: &ServiceName| conf.service(name).is_some_and(|service| service.exclusive > 0);
         let Some(state) = self.daemon(id).and_then(|daemon| daemon.engine.replicated()) else { return };
         let held = state.services.iter().filter(|(name, record)| *name != service && record.owner == Some(id));
-        // An adopted service was running before the rule could be applied.
-        let meets = held.filter(|(_, record)| !matches!(record.reason, Reason::TakenOver { .. }));
-        let other = meets.map(|(name, _)| name.clone()).find(|name| exclusive(name) || exclusive(service));
+        let mut meets = held.filter(|(name, _)| exclusive(name) || exclusive(service));
+        let other =
+            meets.find(|(_, it)| !self.excuse(Excuse::AdoptedService, matches!(it.reason, Reason::TakenOver { .. })));
+        let other = other.map(|(name, _)| name.clone());
         if let Some(other) = other {
             self.violate(|| format!("n{id} starts {service} beside {other}, and one of them is exclusive"));
         }
@@ -224,9 +228,9 @@ impl Sim {
 
     fn check_intents(&mut self, id: NodeId, service: &ServiceName) {
         let Some(history) = self.history_of(id) else { return };
-        // A node that has not received the disable yet may briefly start the service just before it is cut off.
-        let knows = |disabled: &DisabledService| disabled.known.get(&history).is_some_and(|known| known.contains(&id));
-        if self.disabled.get(service).is_some_and(knows) {
+        let Some(disabled) = self.disabled.get(service).filter(|it| !it.known.is_empty()) else { return };
+        let knows = disabled.known.get(&history).is_some_and(|known| known.contains(&id));
+        if !self.excuse(Excuse::DisableNotReceived, !knows) {
             self.violate(|| format!("n{id} starts {service}, which was disabled by an operator"));
         }
     }
@@ -234,7 +238,13 @@ impl Sim {
     pub(crate) fn mark_finished(&mut self, node: NodeId, request: &RequestId, code: ResultCode) {
         let history = self.history_of(node);
         let Some(asked) = self.asked.get_mut(request) else { return };
-        asked.finished = true;
+        let is_first_result = !std::mem::replace(&mut asked.finished, true);
+        let accepts_loss = matches!(asked.command, Command::AcceptLoss { .. } | Command::StartEmpty { .. });
+        if let Some(instance) =
+            asked.instance.clone().filter(|_| accepts_loss && is_first_result && code == ResultCode::Success)
+        {
+            self.note_accepted_loss(node, &instance);
+        }
         if matches!(code, ResultCode::Success | ResultCode::Warning)
             && let Some(history) = history
             && let Some(disabled) = self.disabled.values_mut().find(|disabled| disabled.request == *request)
@@ -265,6 +275,9 @@ impl Sim {
         let engine = self.nodes.get(&id).and_then(|node| node.daemon.as_ref()).map(|daemon| &daemon.engine);
         let Some((state, conf)) = engine.and_then(|engine| engine.replicated().zip(engine.conf())) else { return };
         let founders: BTreeSet<NodeId> = state.members.keys().copied().collect();
+        if founding && self.is_minority(founders.len()) {
+            self.founded_by_few.insert(history);
+        }
         for (instance, disabled) in &mut self.disabled {
             let service = conf.service_by_instance(instance).map_or(instance, |service| &service.name);
             let heir = |(node, from)| disabled.known.get(&from).is_some_and(|known| known.contains(&node));
@@ -282,45 +295,6 @@ impl Sim {
                 // (decisions.md#intents-of-a-fenced-half), and rejoins a half that never received it.
                 known.remove(&id);
             }
-        }
-    }
-
-    pub(crate) fn switch_conf(&mut self, id: NodeId, conf: ConfText) {
-        let digest = self.versions.entry(conf.version).or_insert_with(|| conf.digest.clone()).clone();
-        if digest != conf.digest && !self.params.two_node && !self.founded_by_few {
-            self.violate(|| format!("configuration {} has two contents in force", conf.version));
-        }
-        self.check_stored_by_all(id, &conf);
-        let before = self.nodes.get(&id).map_or(conf.version, |node| node.disk.conf.version);
-        // A configuration that was only ever active in a minority can be lost with that minority.
-        let known = self.nodes.values().filter(|node| node.disk.conf.version >= before).count();
-        let established = known > self.nodes.len() / 2 && !self.params.two_node && !self.founded_by_few;
-        let Some(node) = self.nodes.get_mut(&id) else { return };
-        node.disk.conf = conf.clone();
-        if conf.version < before && established {
-            self.violate(|| format!("the configuration of n{id} went from {before} to {}", conf.version));
-        }
-        self.note(|| format!("  n{id} switches to configuration {}", conf.version));
-    }
-
-    /// Every member must have stored a configuration before it becomes active anywhere.
-    fn check_stored_by_all(&mut self, id: NodeId, conf: &ConfText) {
-        let Some(state) = self.daemon(id).and_then(|daemon| daemon.engine.replicated()) else { return };
-        let members: Vec<NodeId> = state.members.keys().copied().collect();
-        let missing = members.into_iter().filter(|member| *member != id).find(|member| {
-            let Some(node) = self.nodes.get(member) else { return false };
-            let has = |stored: &ConfText| stored.digest == conf.digest || stored.version > conf.version;
-            // A joining node receives it with the state.
-            let clean = state.members.get(member).is_some_and(|member| member.clean);
-            clean && node.power && !has(&node.disk.conf) && !node.disk.stored.as_ref().is_some_and(has)
-        });
-        if let Some(member) = missing {
-            self.violate(|| {
-                format!(
-                    "configuration {} came into force on n{id}, but member n{member} has not stored it",
-                    conf.version
-                )
-            });
         }
     }
 

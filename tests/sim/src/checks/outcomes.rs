@@ -8,6 +8,7 @@ use model::placement::why::NodeEligibility;
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::status::{Command, FactKind, Subject};
 
+use crate::checks::excuses::Excuse;
 use crate::sim::{Sim, TrackedRequest};
 use crate::world::operator;
 
@@ -60,7 +61,10 @@ impl Sim {
             let before = owners.iter().find(|(known, _)| known == request).map(|(_, owner)| *owner);
             let is_true = match (outcome.code, &asked.command) {
                 (ResultCode::Success, Command::Convalesce { .. }) => Some(convalesced == Some(request)),
-                (ResultCode::Success, command) if command.service().is_some() => service_goal(engine, asked, before),
+                (ResultCode::Success, command) if command.service().is_some() => {
+                    let falls_back = || self.excuse(Excuse::Fallback, asked.may_fall_back);
+                    service_goal(engine, asked, before, falls_back)
+                }
                 (ResultCode::Success, command) => cluster_goal(engine, command, actions),
                 (ResultCode::OriginalOwner, Command::Migrate { .. }) => None,
                 (ResultCode::OriginalOwner, _) => Some(asked.was_attempted && asked.may_fall_back),
@@ -118,7 +122,12 @@ fn could_run(engine: &Engine, now: Time, name: &ServiceName, node: NodeId, follo
 }
 
 /// `None`: the service was removed, or its name has passed to another one.
-fn service_goal(engine: &Engine, asked: &TrackedRequest, before: Option<NodeId>) -> Option<bool> {
+fn service_goal(
+    engine: &Engine,
+    asked: &TrackedRequest,
+    before: Option<NodeId>,
+    falls_back: impl Fn() -> bool,
+) -> Option<bool> {
     let conf = engine.conf()?;
     let service = conf.service_by_instance(asked.instance.as_ref()?)?;
     if conf.service(asked.command.service()?).is_some_and(|named| named.name != service.name) {
@@ -146,8 +155,8 @@ fn service_goal(engine: &Engine, asked: &TrackedRequest, before: Option<NodeId>)
         _ if record.owner.is_none() => runs && has_copy(|copy| *copy == engine::CopyState::Running),
         Command::Migrate { .. } => runs && is_there,
         Command::Relocate { to: None, .. } => runs && record.owner != before,
-        Command::Restart { .. } => runs && asked.was_attempted && (is_there || asked.may_fall_back),
-        _ => runs && (is_there || asked.may_fall_back),
+        Command::Restart { .. } => runs && asked.was_attempted && (is_there || falls_back()),
+        _ => runs && (is_there || falls_back()),
     })
 }
 

@@ -6,6 +6,7 @@ use model::placement::why::{Assumption, NodeEligibility, Test, TestOutcome};
 use model::rhel6_text::ServiceState;
 use model::status::{AddressReason, ClusterStatus, CopyStatus, Fact, FactKind, Reason, ServiceStatus, legacy_texts};
 
+use super::excuses::Excuse;
 use super::progress;
 use crate::sim::Sim;
 
@@ -17,6 +18,7 @@ impl Sim {
     /// If a node decides to start a service, its own explanation must allow the service on the target node.
     pub(crate) fn check_reasons(&mut self, id: NodeId, message: &Message) {
         let Message::Decide(decide) = message else { return };
+        self.note_placement(id, &decide.decision);
         let Decision::Start { service, on, epoch } = &decide.decision else { return };
         self.note_decided_start(id, service, (*on, *epoch));
         let Some(daemon) = self.daemon(id) else { return };
@@ -37,7 +39,7 @@ impl Sim {
             state.lost.is_empty() || state.services.get(service).is_some_and(|it| it.last_owner == Some(*on))
         });
         let is_last_resort = may_be_resort && there.is_some_and(|node| node.tests.iter().any(lacks_carrier));
-        if !(candidate || is_last_resort) || !why::lets_run(&explanation) {
+        if !(candidate || self.excuse(Excuse::LastResort, is_last_resort)) || !why::lets_run(&explanation) {
             self.violate(|| {
                 format!("n{id} starts {service} on n{on}, but explains that it may not run there: {explanation:?}")
             });

@@ -12,6 +12,7 @@ use model::rhel6_text::ServiceState;
 use model::status::Command;
 use model::survival::{Fault, Survival, SurvivalQuery};
 
+use crate::checks::excuses::Excuse;
 use crate::rng::Rng;
 use crate::sim::{Behaviour, Sim, Task};
 use crate::world::params::Params;
@@ -62,9 +63,8 @@ impl Sim {
             FailureSample::All => usize::MAX,
             FailureSample::Some | FailureSample::None => return,
         };
-        // An agent that still hangs from the time of faults would be a second failure.
         let has_failing_agent = self.nodes.values().flat_map(|node| node.runs.values()).any(|run| run.code != Some(0));
-        if has_failing_agent {
+        if self.excuse(Excuse::HangingAgent, has_failing_agent) {
             return;
         }
         let mut world = self.calm_copy();
@@ -124,61 +124,101 @@ impl Sim {
         Some(self.daemon(id)?.engine.survival(self.time_on(id), query, silent))
     }
 
-    /// Causes the failure in a copy. `Err`: that copy, with the violation.
+    /// Causes the failure in a copy, and then again with slow agents. `Err`: the copy with the violation.
     pub fn try_failure(&self, fault: &Fault, survival: &Survival) -> Result<(), Box<Self>> {
         let mut world = self.clone();
         let Some(conf) = self.first_quorate().and_then(|id| world.conf_in_force(id)) else { return Ok(()) };
         let served = world.served(&conf);
-        let down = predicted_down(survival, fault);
-        let unstated = &down_after_node_alone(survival, fault) - &down;
-        let served = &served - &unstated;
-        let expected = &served - &down;
-        world.tell(|| format!("world, in a copy: {}", fault.sentence().text()));
+        let unstated = &down_after_node_alone(survival, fault) - &predicted_down(survival, fault);
+        let expected = &(&served - &predicted_down(survival, fault)) - &unstated;
+        let failure = fault.sentence().text();
+        world.tell(|| format!("world, in a copy: {failure}"));
         world.cause(&conf, fault);
         let mut outcome = world.final_outcome(&conf, &served, &expected);
         let is_split = world.sides.values().any(|side| *side != 0);
-        let has_two_sides =
-            is_split && world.nodes.keys().all(|id| world.daemon(*id).is_some() == self.daemon(*id).is_some());
-        // The prediction assumes the worst of a race with a failing agent, and of two sides that cannot merge. It also
-        // assumes that the service addresses are on the link that fails.
-        let is_uncertain = (is_split && (!self.broken_devices.is_empty() || self.network.survives_splits))
-            || (has_two_sides && !world.can_merge())
-            || has_racing_dependents(&conf);
-        if has_two_sides {
-            world.heal_network();
-            outcome = &outcome & &world.final_outcome(&conf, &served, &expected);
-        }
-        let failure = fault.sentence().text();
+        let cannot_merge = world.has_two_sides(self) && !world.can_merge();
+        outcome = &outcome & &world.outcome_of_reunion(self, &conf, &served, &expected);
         if let Some(name) = expected.difference(&outcome).next() {
             world.violate(|| format!("{name} stays down if {failure}, but was predicted to survive"));
         }
-        let is_wrong = |name: &&ServiceName| !is_uncertain && !self.can_lose_race(&conf, fault, name);
-        if let Some(name) = outcome.difference(&expected).find(is_wrong) {
+        let can_lose_race = |name: &ServiceName| {
+            self.lost_race(&conf, fault, &[name.clone()].into()).is_some_and(|(world, ..)| world.violation.is_none())
+        };
+        let is_excused = |name: &ServiceName| {
+            self.excuse(Excuse::ListedForNode, unstated.contains(name))
+                || self.excuse(Excuse::SplitWithSilentDevice, is_split && !self.broken_devices.is_empty())
+                || self.excuse(Excuse::AddressesOnOtherLink, is_split && self.network.survives_splits)
+                || self.excuse(Excuse::SidesCannotMerge, cannot_merge)
+                || self.excuse(Excuse::LostRace, can_lose_race(name))
+                || self.excuse(Excuse::RacingDependent, depends_on_service_without_fencing(&conf, name))
+        };
+        if let Some(name) = outcome.difference(&expected).find(|name| !is_excused(name)) {
             let point = survival.weak_points.iter().find(|it| it.failure == *fault && it.services.contains(name));
             let why = point.map(|it| format!(": {}", it.why().text())).unwrap_or_default();
             world.violate(|| format!("{name} survives if {failure}, but was predicted to stay down{why}"));
         }
-        if world.violation.is_some() { Err(Box::new(world)) } else { Ok(()) }
+        if world.violation.is_some() {
+            return Err(Box::new(world));
+        }
+        let Some((mut world, down, slow)) = self.lost_race(&conf, fault, &expected) else { return Ok(()) };
+        let down = Vec::from_iter(down.iter().map(ServiceName::as_str)).join(" and ");
+        world.violate(|| format!("{down} stays down if {failure} and {slow}, but was predicted to survive"));
+        Err(Box::new(world))
     }
 
-    /// Whether the service really stays down after the failure if all starts are slow, or all stops, or the start or the
-    /// stop of one service. No prediction knows the times of agents.
-    fn can_lose_race(&self, conf: &Conf, fault: &Fault, name: &ServiceName) -> bool {
-        let all = conf.services.as_slice();
-        let singles = all.chunks(1).flat_map(|one| [(one, Operation::Stop), (one, Operation::Start)]);
-        let watched = BTreeSet::from([name.clone()]);
-        [(all, Operation::Start), (all, Operation::Stop)].into_iter().chain(singles).any(|(services, operation)| {
+    /// Repeats the failure with all starts slow, all stops, and the start or the stop of each service: no prediction
+    /// knows the times of agents. Returns the first copy that has a violation or in which `watched` services stay down,
+    /// with those services and with what was slow.
+    fn lost_race(
+        &self,
+        conf: &Conf,
+        fault: &Fault,
+        watched: &BTreeSet<ServiceName>,
+    ) -> Option<(Self, BTreeSet<ServiceName>, String)> {
+        watched.first()?;
+        let (all, served) = (conf.services.as_slice(), self.served(conf));
+        let groups = std::iter::once(all).chain(all.chunks(1).filter(|_| are_services_related(conf)));
+        groups.flat_map(|it| [(it, Operation::Start), (it, Operation::Stop)]).find_map(|(services, operation)| {
+            let names = Vec::from_iter(services.iter().map(|service| service.name.as_str())).join(", ");
+            let slow = format!("the {} of {names} is slow", operation.name());
             let mut world = self.clone();
+            world.tell(|| format!("world, in a copy: {}, and {slow}", fault.sentence().text()));
             world.behaviours.clear();
             for resource in services.iter().filter_map(|service| start_order(service).pop()) {
                 world.behaviours.insert((None, resource.name.clone(), operation), Behaviour::Slow);
             }
             world.cause(conf, fault);
-            world.final_outcome(conf, &watched, &BTreeSet::new());
-            // A service that is only late has not lost.
+            // A service that is up early can still lose its place to one that is not watched.
+            let mut outcome = world.final_outcome(conf, &served, &served);
             world.behaviours.clear();
-            world.final_outcome(conf, &watched, &watched).is_empty() && world.violation.is_none()
+            if !watched.is_subset(&outcome) {
+                // A service that is only late has not lost.
+                outcome = world.final_outcome(conf, &served, &served);
+            }
+            let outcome = &(watched & &outcome) & &world.outcome_of_reunion(self, conf, &served, &served);
+            (outcome != *watched || world.violation.is_some()).then(|| (world, watched - &outcome, slow))
         })
+    }
+
+    /// Whether the network is split, and every daemon that ran `before` still does.
+    fn has_two_sides(&self, before: &Self) -> bool {
+        self.sides.values().any(|side| *side != 0)
+            && self.nodes.keys().all(|id| self.daemon(*id).is_some() == before.daemon(*id).is_some())
+    }
+
+    /// If both sides of a split keep running, a service must also run when they have met again.
+    fn outcome_of_reunion(
+        &mut self,
+        before: &Self,
+        conf: &Conf,
+        watched: &BTreeSet<ServiceName>,
+        expected: &BTreeSet<ServiceName>,
+    ) -> BTreeSet<ServiceName> {
+        if !self.has_two_sides(before) {
+            return watched.clone();
+        }
+        self.heal_network();
+        self.final_outcome(conf, watched, expected)
     }
 
     fn first_quorate(&self) -> Option<NodeId> {
@@ -323,9 +363,17 @@ impl Sim {
     }
 }
 
-/// Whether the stop of a service races with the failover of its dependency.
-fn has_racing_dependents(conf: &Conf) -> bool {
-    conf.services.iter().flat_map(|service| &service.depend).any(|needed| conf.skips_fencing(needed))
+/// Whether one service can wait for another, or take its place.
+fn are_services_related(conf: &Conf) -> bool {
+    let is_related =
+        |it: &Service| it.exclusive > 0 || conf.has_rules(&it.name) || !it.depend.is_empty() || !it.needs.is_empty();
+    conf.services.len() > 1 && conf.services.iter().any(is_related)
+}
+
+/// Directly or through other services. cluster.conf has no circular dependencies.
+fn depends_on_service_without_fencing(conf: &Conf, name: &ServiceName) -> bool {
+    let mut needed = conf.service(name).into_iter().flat_map(|service| service.depend.iter().chain(&service.needs));
+    needed.any(|needed| conf.skips_fencing(needed) || depends_on_service_without_fencing(conf, needed))
 }
 
 /// Each failure once.

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use engine::Event;
 use engine::database::{Job, JobId, SavedRoster};
-use model::conf::services::databases::ReplicationMode;
-use model::ids::NodeId;
+use model::ids::{NodeId, ServiceName};
 
+use crate::checks::excuses::Excuse;
 use crate::sim::{Sim, Task};
 use crate::world::params::Range;
 use server::{Model, StepContext};
@@ -56,7 +56,8 @@ pub struct Habits {
     pub forgets: bool,
     /// An administrator promotes standbys by hand.
     pub has_strays: bool,
-    pub is_ever_async: bool,
+    /// A defect: drivers report that their standbys may have lost records.
+    pub looks_incomplete: bool,
     pub shortcut: Option<Shortcut>,
 }
 
@@ -72,7 +73,7 @@ impl Default for Habits {
             fails_permille: 0,
             forgets: false,
             has_strays: false,
-            is_ever_async: false,
+            looks_incomplete: false,
             shortcut: None,
         }
     }
@@ -96,11 +97,23 @@ pub struct Databases {
     /// The faults that follow next, each with the pause after it.
     cascade: VecDeque<(trouble::Fault, Range)>,
     is_writing: bool,
-    /// A data folder was lost, so an operator may have to accept a loss.
+    /// Data was lost, changed by hand or given up, so an operator may have to discard a copy.
     is_damaged: bool,
+    /// The copies that are not sound again yet. An operator may have to accept a loss for these.
+    unrepaired: BTreeSet<NodeId>,
 }
 
 impl Databases {
+    fn note_damage(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
+        self.is_damaged = true;
+        self.unrepaired.extend(nodes);
+    }
+
+    /// A defect: every copy silently loses the records after the first `length`.
+    pub(crate) fn truncate_logs(&mut self, length: usize) {
+        self.models.values_mut().flat_map(|model| model.servers.values_mut()).for_each(|it| it.truncate_log(length));
+    }
+
     /// Ends all faults.
     pub(crate) fn heal(&mut self) {
         (self.habits.lag_permille, self.habits.fails_permille) = (0, 0);
@@ -148,10 +161,6 @@ impl Sim {
         self.note(|| format!("  n{id} gives its copy the role {:?} in term {}", job.role, job.term));
         self.databases.definitions.insert((id, job.database.name.clone()));
         let model = self.databases.models.entry(job.database.name.clone()).or_default();
-        if job.database.mode == ReplicationMode::Async {
-            model.forget_promises();
-            self.databases.habits.is_ever_async = true;
-        }
         model.servers.entry(id).or_default().give(job_id, job);
         self.plan_database_step(id);
         if !std::mem::replace(&mut self.databases.is_writing, true) {
@@ -235,10 +244,18 @@ impl Sim {
             StepContext { now: self.now, rng: &mut self.rng, habits: self.databases.habits, reachable: &reachable };
         let (mut events, mut lines, mut violation, mut has_changed, mut until) =
             (Vec::new(), Vec::new(), None, false, None);
+        let mut has_lost_commits = false;
         for (name, model) in self.databases.models.iter_mut().filter(|(_, model)| model.servers.contains_key(&id)) {
             let was_busy = model.servers[&id].busy_until();
             has_changed |= model.step(id, &mut around);
             lines.append(&mut model.lines);
+            has_lost_commits |= std::mem::take(&mut model.has_lost_as_accepted);
+            if self.databases.unrepaired.contains(&id)
+                && model.is_sound(id, around.now)
+                && self.databases.rosters.contains_key(&(id, name.clone()))
+            {
+                self.databases.unrepaired.remove(&id);
+            }
             violation = violation.or(model.violation.take());
             until = until.or(model.servers[&id].busy_until().filter(|until| was_busy != Some(*until)));
             let Some((job, what)) = &model.servers[&id].job else { continue };
@@ -250,6 +267,7 @@ impl Sim {
                 events.push(Event::DatabaseObserved { database: name.clone(), job, observation });
             }
         }
+        self.excuse(Excuse::AcceptedLoss, has_lost_commits);
         lines.into_iter().for_each(|line| self.tell(|| line));
         violation.into_iter().for_each(|violation| self.violate(|| violation));
         if let Some(until) = until {
@@ -277,7 +295,7 @@ impl Sim {
         self.tell(|| {
             format!("world: the data folder on n{id} {}", if is_foreign { "has other data" } else { "is emptied" })
         });
-        self.databases.is_damaged = true;
+        self.databases.note_damage([id]);
         let habits = self.databases.habits;
         self.databases.models.entry(DATABASE.to_owned()).or_default().replace_data(id, is_foreign, habits);
         self.plan_database_steps();
@@ -292,7 +310,7 @@ impl Sim {
         {
             self.tell(|| format!("world: an administrator promotes the standby on n{id}"));
             // It may have been the only standby with some commit.
-            self.databases.is_damaged = true;
+            self.databases.note_damage([id]);
             self.plan_database_steps();
         }
     }
@@ -329,7 +347,7 @@ impl Sim {
     /// A node loses what rgmanager has saved about databases.
     pub fn lose_rosters(&mut self, id: NodeId) {
         self.tell(|| format!("world: n{id} loses its saved rosters"));
-        self.databases.is_damaged = true;
+        self.databases.note_damage([id]);
         self.databases.rosters.retain(|(node, _), _| *node != id);
         self.databases.definitions.retain(|(node, _)| *node != id);
     }
@@ -340,10 +358,12 @@ impl Sim {
         self.databases.cut.insert(id, self.now + for_ms);
     }
 
-    /// An operator accepts a loss, which is no violation from now on.
-    pub(crate) fn excuse_losses(&mut self) {
-        let is_excused = self.databases.habits.shortcut.is_none();
-        self.databases.models.values_mut().for_each(|model| model.is_loss_accepted |= is_excused);
+    /// The cluster has accepted an operator's request to give up data of this service.
+    pub(crate) fn note_accepted_loss(&mut self, id: NodeId, instance: &ServiceName) -> Option<()> {
+        let conf = self.conf_in_force(id).filter(|_| self.databases.habits.shortcut.is_none())?;
+        let database = conf.service_by_instance(instance)?.database.as_ref()?;
+        self.databases.models.get_mut(&database.name)?.is_loss_accepted = true;
+        Some(())
     }
 
     /// Whether a database server runs on the node.

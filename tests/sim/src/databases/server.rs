@@ -89,7 +89,9 @@ pub(super) struct Server {
     end: Option<Position>,
     /// It has received records that `Habits::forgets` loses in a restart.
     has_received: bool,
-    is_incomplete: bool,
+    pub(super) is_incomplete: bool,
+    /// Its last job was for asynchronous replication, which promises nothing about new commits.
+    is_asynchronous: bool,
     /// The driver has noticed a promotion by hand.
     is_stray: bool,
     /// Its disk is full: it keeps running, but does not write, receive or start.
@@ -107,8 +109,10 @@ pub(super) struct Model {
     written: u64,
     /// Acknowledged commits that must never be lost.
     promised: BTreeSet<u64>,
-    /// An operator has accepted a loss.
+    /// An operator has accepted a loss since the last promotion.
     pub(super) is_loss_accepted: bool,
+    /// A promotion has just made use of that.
+    pub(super) has_lost_as_accepted: bool,
     /// Who acknowledged last, and when.
     pub(super) last_acknowledged: Option<(NodeId, u64)>,
     pub(super) violation: Option<String>,
@@ -157,6 +161,12 @@ impl Server {
         Some(Timeline { number, fork, mark: entries[start].id })
     }
 
+    pub(super) fn truncate_log(&mut self, length: usize) {
+        if let DiskContents::Log { entries, .. } = &mut self.data {
+            entries.truncate(length);
+        }
+    }
+
     pub(super) fn is_primary(&self) -> bool {
         matches!(self.process, Process::Primary(_))
     }
@@ -170,6 +180,7 @@ impl Server {
     }
 
     pub(super) fn give(&mut self, id: JobId, job: Job) {
+        self.is_asynchronous = job.database.mode == ReplicationMode::Async;
         (self.job, self.told, self.failure) = (Some((id, job)), None, None);
         self.is_diverged = false;
     }
@@ -204,9 +215,14 @@ impl Model {
         }
     }
 
-    /// An asynchronous database promises nothing.
-    pub(super) fn forget_promises(&mut self) {
-        self.promised.clear();
+    /// Whether the copy acknowledges commits, or has caught up with the primary.
+    pub(super) fn is_sound(&self, id: NodeId, now: u64) -> bool {
+        let Some((primary, _)) = self.last_acknowledged.filter(|(_, at)| now < at + LINK_TIMEOUT_MS) else {
+            return false;
+        };
+        let Some((server, leader)) = self.servers.get(&id).zip(self.servers.get(&primary)) else { return false };
+        let follows = server.process == Process::Standby { source: Some(primary) } && !server.is_stray;
+        leader.is_primary() && (id == primary || (follows && server.data == leader.data))
     }
 
     /// Ends the processes of a copy.
@@ -216,9 +232,7 @@ impl Model {
             Process::Repairing { .. } => server.data = DiskContents::Empty,
             Process::Standby { .. } if habits.forgets && server.has_received => {
                 server.is_incomplete = true;
-                if let DiskContents::Log { entries, .. } = &mut server.data {
-                    entries.truncate(entries.len().saturating_sub(3));
-                }
+                server.truncate_log(server.entries().len().saturating_sub(3));
             }
             _ => {}
         }
@@ -357,10 +371,11 @@ impl Model {
         (server.has_received, server.is_incomplete, server.is_stray) = (false, false, false);
         let has: BTreeSet<u64> = server.entries().iter().map(|entry| entry.id).collect();
         self.append(id, Some(timeline));
-        let lost = self.promised.difference(&has).count();
+        let (lost, is_accepted) = (self.promised.difference(&has).count(), std::mem::take(&mut self.is_loss_accepted));
         if let Some((other, _)) = self.servers.iter().find(|(other, server)| **other != id && server.is_primary()) {
             self.violation = Some(format!("n{id} is promoted while n{other} can acknowledge commits"));
-        } else if lost > 0 && self.is_loss_accepted {
+        } else if lost > 0 && is_accepted {
+            self.has_lost_as_accepted = true;
             self.lines.push(format!("writer: acknowledged commits are missing on n{id}, as accepted"));
             self.promised.retain(|commit| has.contains(commit));
         } else if lost > 0 {
@@ -464,9 +479,7 @@ impl Model {
         if until <= primary.acknowledged {
             return;
         }
-        let is_synchronous = server.job.as_ref().is_some_and(|(_, job)| job.database.mode != ReplicationMode::Async);
-        let is_promised = (primary.waits || primary.acknowledgers.is_empty())
-            && (is_synchronous || (server.job.is_none() && !around.habits.is_ever_async));
+        let is_promised = (primary.waits || primary.acknowledgers.is_empty()) && !server.is_asynchronous;
         self.promised.extend(entries[primary.acknowledged..until].iter().map(|entry| entry.id).filter(|_| is_promised));
         primary.acknowledged = until;
         match self.last_acknowledged.replace((id, around.now)) {
@@ -522,7 +535,7 @@ impl Model {
                 let follows_primary =
                     source.and_then(|source| self.servers.get(&source)).is_some_and(Server::is_primary);
                 let position = if follows_primary { Position::default() } else { server.position(habits) };
-                Condition::Standby { position, is_complete: !server.is_incomplete }
+                Condition::Standby { position, is_complete: !server.is_incomplete && !habits.looks_incomplete }
             }
             (_, Process::Stopped) if !matches!(job.role, Role::Standby { .. } | Role::Create) => {
                 Condition::Stopped { position: server.end }

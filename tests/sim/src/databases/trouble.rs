@@ -10,6 +10,7 @@ use model::status::{Command, CopyRole, DatabaseReason, DatabaseStatus, Protectio
 
 use super::server::Server;
 use super::{Habits, Shortcut};
+use crate::checks::excuses::Excuse;
 use crate::conf::{DomainSpec, Spec, domain_name};
 use crate::faults::{FaultTarget, NodeFaultKind, TriggerMessage, TriggeredFault};
 use crate::rng::Rng;
@@ -117,7 +118,7 @@ impl Habits {
             fails_permille: if rng.chance(200) { 100 } else { 0 },
             forgets: shortcut.is_none() && rng.chance(100),
             has_strays: shortcut.is_none() && rng.chance(300),
-            is_ever_async: false,
+            looks_incomplete: false,
             shortcut,
         }
     }
@@ -257,9 +258,7 @@ impl Sim {
             }
             20 => return self.leave(node),
             21..=22 if shortcut.is_none() => {
-                let before = spec.clone();
                 spec.change_database(&mut self.rng);
-                self.note_changed_domains(&before, spec);
                 return self.some_daemon().into_iter().for_each(|on| self.offer(on, &spec.render(false)));
             }
             23 => Command::RebuildCopy { service, node: name },
@@ -330,9 +329,14 @@ impl Sim {
             _ => false,
         };
         if applies {
-            self.databases.is_damaged = true;
-            self.request(on, Command::AcceptLoss { service: self.database_service() });
+            self.accept_loss(on);
         }
+    }
+
+    /// Any copy may be set aside by it.
+    fn accept_loss(&mut self, on: NodeId) {
+        self.databases.note_damage(self.nodes.keys().copied());
+        self.request(on, Command::AcceptLoss { service: self.database_service() });
     }
 
     /// An impatient operator accepts a loss although the missing nodes would return.
@@ -341,22 +345,24 @@ impl Sim {
             return self.take_shortcut();
         }
         if let Some((on, _)) = self.database_status().filter(|(_, status)| status.can_accept_loss) {
-            self.databases.is_damaged = true;
-            self.request(on, Command::AcceptLoss { service: self.database_service() });
+            self.accept_loss(on);
         }
     }
 
     /// When the faults have ended. An operator answers only if data was really lost; otherwise the cluster must not
     /// need one.
     pub(crate) fn maintain_database(&mut self) {
-        let may_ask = self.databases.is_damaged || self.databases.habits.forgets;
         let is_whole = self.nodes.values().all(|node| node.daemon.is_some());
-        let Some((on, status)) = self.database_status().filter(|_| may_ask && is_whole) else { return };
-        let service = self.database_service();
-        if status.can_accept_loss {
-            self.request(on, Command::AcceptLoss { service: service.clone() });
+        let Some((on, status)) = self.database_status().filter(|_| is_whole) else { return };
+        let mut servers = self.databases.models.values().flat_map(|model| model.servers.values());
+        if status.can_accept_loss
+            && (self.excuse(Excuse::DamagedCopy, !self.databases.unrepaired.is_empty())
+                || self.excuse(Excuse::ForgottenRecords, servers.any(|server| server.is_incomplete)))
+        {
+            self.accept_loss(on);
         }
-        for copy in status.copies.into_iter().filter(|copy| copy.role == CopyRole::NeedsDiscard) {
+        let (service, is_damaged) = (self.database_service(), self.databases.is_damaged);
+        for copy in status.copies.into_iter().filter(|copy| is_damaged && copy.role == CopyRole::NeedsDiscard) {
             self.request(on, Command::DiscardData { service: service.clone(), node: copy.node });
         }
     }
@@ -364,9 +370,10 @@ impl Sim {
     /// A disk was lost, and the operator has removed the other copies: the service cannot run again.
     pub(crate) fn has_lost_all_copies(&self, conf: &Conf, service: &Service) -> bool {
         let model = service.database.as_ref().and_then(|database| self.databases.models.get(&database.name));
-        model.filter(|_| self.databases.is_damaged).is_some_and(|model| {
+        let is_lost = model.filter(|_| !self.databases.unrepaired.is_empty()).is_some_and(|model| {
             !conf.copy_nodes(service).any(|node| model.servers.get(&node.id).is_some_and(Server::has_data))
-        })
+        });
+        self.excuse(Excuse::AllCopiesLost, is_lost)
     }
 
     /// In the end, a started database has all its copies, and every commit is on two nodes. A disabled one runs nowhere.

@@ -20,7 +20,7 @@ const SLOW_MS: u64 = 5000;
 impl Sim {
     /// Passes an event to the daemon of a node.
     pub fn happen(&mut self, id: NodeId, event: Event) {
-        self.excuse_quick_exits(&event);
+        self.note_end_of_pause(&event);
         let now = self.time_on(id);
         let (before, inherited) = (self.history_of(id), self.inherited(&event));
         let twin = self.daemon(id).filter(|_| self.compares).map(|daemon| (daemon.engine.afresh(), event.clone()));
@@ -70,6 +70,7 @@ impl Sim {
 
     fn perform(&mut self, id: NodeId, action: Action) {
         let Some(pid) = self.daemon(id).map(|daemon| daemon.pid) else { return };
+        let Some(action) = self.distort(id, action) else { return };
         self.note_signs(id, &action);
         match action {
             Action::JoinGroup => self.join_group(id, pid),
@@ -101,7 +102,9 @@ impl Sim {
                 self.later(delay, task);
             }
             Action::SwitchConf { conf, reload_corosync: _ } => {
+                let before = self.nodes.get(&id).map(|node| node.disk.conf.clone());
                 self.switch_conf(id, conf);
+                before.iter().for_each(|before| self.follow_node_changes(id, before));
                 self.plan_look(id, 0);
             }
             Action::KeepStarted { service, trees } => {
@@ -151,7 +154,7 @@ impl Sim {
                         findings.first().map(|finding| finding.text.to_string()).unwrap_or_default()
                     ),
                 });
-                self.offers.insert(offer.0, true);
+                self.open_offers.remove(&offer.0);
             }
             Action::Publish(fact) => self.publish(id, fact),
             Action::Addresses(job) => self.run_address_job(id, pid, *job),
@@ -198,9 +201,6 @@ impl Sim {
         if count > self.messages_max {
             self.violate(|| format!("more than {count} messages within one second"));
         }
-        if let Message::Found { members, .. } = &message {
-            self.founded_by_few |= members.len() <= self.nodes.len() / 2 && !self.params.two_node;
-        }
         if let Some(heard) = &mut self.heard {
             heard.push(message.encode());
         }
@@ -222,9 +222,6 @@ impl Sim {
     fn publish(&mut self, id: NodeId, fact: Fact) {
         self.check_target_move(id, &fact);
         self.check_detail(&fact);
-        if fact.kind == FactKind::StoppedForeign {
-            self.histories_lost = true;
-        }
         let local = matches!(
             fact.kind,
             FactKind::QuorumLost | FactKind::QuorumRegained | FactKind::DecisionIgnored | FactKind::StoppedForeign

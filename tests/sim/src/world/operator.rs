@@ -6,7 +6,7 @@ use engine::{ConfText, Event, MethodAttempt, OfferId};
 use model::ids::{NodeId, RequestId, ServiceName};
 use model::status::{Command, Request};
 
-use crate::conf::{Spec, domain_name};
+use crate::conf::Spec;
 use crate::rng::Rng;
 use crate::sim::{DisabledService, Sim, Task, TrackedRequest};
 
@@ -20,7 +20,6 @@ impl Sim {
         let key = self.new_key();
         let id = RequestId(format!("request {key}"));
         match &command {
-            Command::AcceptLoss { .. } | Command::StartEmpty { .. } => self.excuse_losses(),
             Command::Enable { service, .. } => {
                 self.disabled.remove(&self.instance_of(node, service));
             }
@@ -81,11 +80,10 @@ impl Sim {
 
     /// Submits a new configuration on a node.
     pub fn offer(&mut self, node: NodeId, conf: &ConfText) {
-        if self.daemon(node).is_none() || self.nodes.get(&node).is_some_and(|node| node.frozen) {
-            return;
-        }
+        let awake = self.nodes.get(&node).filter(|node| !node.frozen);
+        let Some(pid) = awake.and_then(|node| Some(node.daemon.as_ref()?.pid)) else { return };
         let key = self.new_key();
-        self.offers.insert(key, false);
+        self.open_offers.insert(key, (node, pid));
         self.tell(|| format!("operator on n{node}: new configuration {}", conf.version));
         self.happen(
             node,
@@ -96,16 +94,10 @@ impl Sim {
     /// Changes cluster.conf and submits it on some node.
     pub(crate) fn change_conf(&mut self, spec: &mut Spec, change: fn(&mut Spec, &mut Rng)) {
         let Some(node) = self.some_daemon() else { return };
-        let before = spec.clone();
+        let version = spec.version;
         change(spec, &mut self.rng);
-        spec.version = before.version + 1;
-        self.note_changed_domains(&before, spec);
+        spec.version = version + 1;
         self.offer(node, &spec.render(false));
-    }
-
-    pub(crate) fn note_changed_domains(&mut self, before: &Spec, spec: &Spec) {
-        let has_changed = |at: &usize| spec.rules != before.rules || spec.domains.get(*at) != before.domains.get(*at);
-        self.changed_domains.extend((0..spec.domains.len()).filter(has_changed).map(domain_name));
     }
 
     pub(crate) fn some_node(&mut self) -> NodeId {

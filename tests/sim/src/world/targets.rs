@@ -8,6 +8,7 @@ use model::conf::types::Conf;
 use model::ids::{NodeId, NodeName, ServiceName, Time};
 use model::status::{Fact, FactKind, MoreTargets, Reason, Subject, TargetStatus};
 
+use crate::checks::excuses::Excuse;
 use crate::sim::{History, Sim, Task};
 
 /// Delay until a driver reports a target as lost or recovered.
@@ -29,7 +30,7 @@ pub struct View {
     said: Vec<(u64, BTreeMap<String, bool>)>,
 }
 
-/// Moves decided because of targets, as reported by all members.
+/// Moves decided because of targets, as their owners have received them.
 pub(crate) type TargetMoves = BTreeMap<(History, ServiceName), BTreeSet<Time>>;
 
 impl View {
@@ -131,7 +132,8 @@ impl Sim {
         if !migrates && fact.kind != FactKind::ServiceStopping {
             return;
         }
-        let Some(history) = self.history_of(id) else { return };
+        // A decision that only a node on the other side of a split has received moves nothing.
+        let Some(history) = self.history_of(id).filter(|_| self.owns(id, service)) else { return };
         let moves = self.target_moves.entry((history, service.clone())).or_default();
         if !moves.insert(fact.at) {
             return;
@@ -146,8 +148,9 @@ impl Sim {
             });
         }
         let targets = conf.service(service).map(|service| conf.targets_of(service)).unwrap_or_default();
-        // The move may have been decided just before a new configuration changed the targets of the service.
-        if targets.len() == more.targets as usize && !self.was_better(more, &targets) {
+        if !self.was_better(more, &targets)
+            && !self.excuse(Excuse::TargetsChanged, targets.len() != more.targets as usize)
+        {
             self.violate(|| format!("{service} moves to {}, which has not been better than {}", more.node, more.other));
         }
     }

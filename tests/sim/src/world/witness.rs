@@ -97,9 +97,8 @@ impl Sim {
     }
 
     /// Splits the nodes, or moves the vote between them and may pause one. Returns the time until the next call.
-    pub(crate) fn trouble_witness(&mut self, spec: &mut Spec) -> u64 {
-        // Services without fencing rely on quorum alone, so they do run twice under an outdated vote.
-        if !self.witness.exists || spec.services.iter().any(|it| it.skips_fencing) {
+    pub(crate) fn trouble_witness(&mut self, _: &mut Spec) -> u64 {
+        if !self.witness.exists {
             return 60_000;
         }
         let node = self.some_node();

@@ -4,6 +4,7 @@ mod adoption;
 mod any_conf;
 mod cpg_traces;
 mod crossings;
+mod excuses;
 mod exhaustive;
 mod nonsense;
 mod predictions;

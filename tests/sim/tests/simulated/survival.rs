@@ -6,7 +6,7 @@ use model::ids::{NodeId, ServiceName, Time};
 use model::placement::why::Assumption;
 use model::rhel6_text::ServiceState;
 use model::status::{Command, FactKind};
-use model::survival::{Fault, Survival, SurvivalQuery};
+use model::survival::{Fault, Survival, SurvivalQuery, WeakPoint, WeakPointCause};
 use sim::checks::survival::listed_failures;
 use sim::rng::Rng;
 use sim::sim::{Sim, Task};
@@ -365,6 +365,46 @@ fn floating(name: &str, number: u8, attributes: &str) -> String {
 
 fn pair_without_fencing(rm: String) -> Cluster {
     Cluster { nodes: 2, top: TWO_NODE, links: 1, methods: String::new(), rm }
+}
+
+fn violation_of(sim: &Sim, fault: &Fault, survival: &Survival) -> String {
+    sim.try_failure(fault, survival).err().and_then(|after| after.violation).unwrap_or_default()
+}
+
+/// web and shop wait for different services, and the first one to start takes the memory.
+#[test]
+fn promise_to_the_usual_winner_of_a_race_is_detected() {
+    let service = |name: &str, attributes: &str| {
+        format!("<service name='{name}' {attributes}><script name='{name}' file='/{name}'/></service>")
+    };
+    let first = "<failoverdomains><failoverdomain name='first'><failoverdomainnode name='n1'/></failoverdomain>\
+                 </failoverdomains>";
+    let rm = [
+        first.to_owned(),
+        service("db", "domain='first'"),
+        service("cache", "domain='first'"),
+        service("web", "memory='6G' depend='service:db'"),
+        service("shop", "memory='6G' depend='service:cache'"),
+    ];
+    let text = Cluster { nodes: 2, top: TWO_NODE, rm: rm.concat(), ..Cluster::sound() }.text(1);
+    let sim = boot(2, true, &sim::conf::from_text(&text.replace("<clusternode ", "<clusternode memory='8G' ")));
+    let violations = ["web", "shop"].map(|name| {
+        let mut survival = search(&sim, &SurvivalQuery::default());
+        survival.weak_points.iter_mut().for_each(|point| point.services.retain(|it| it.bare() != name));
+        violation_of(&sim, &Fault::Node { node: "n1".into() }, &survival)
+    });
+    assert!(violations.iter().any(|it| it.ends_with("is slow, but was predicted to survive")), "{violations:?}");
+}
+
+#[test]
+fn racing_dependent_does_not_excuse_pessimism_about_another_service() {
+    let rm = floating("proxy", 1, "") + &floating("app", 2, "depend='service:proxy'") + &floating("mail", 3, "");
+    let sim = pair_without_fencing(rm).start();
+    let (failure, mut survival) = (Fault::Node { node: "n1".into() }, search(&sim, &SurvivalQuery::default()));
+    assert_eq!(violation_of(&sim, &failure, &survival), "");
+    let (services, cause) = (vec![ServiceName::parse("mail")], WeakPointCause::NoOtherNode { domain: None });
+    survival.weak_points.push(WeakPoint { failure: failure.clone(), services, cause });
+    assert!(violation_of(&sim, &failure, &survival).starts_with("service:mail survives if n1 fails, but"));
 }
 
 #[test]
