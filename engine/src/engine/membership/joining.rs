@@ -36,6 +36,7 @@ impl Engine {
         self.joining.nonce += 1;
         self.joining.attempt.repeat_at = is_joining.then(|| now.plus_ms(HELLO_AGAIN_MS));
         self.joining.own_partition = self.replicated().map(ReplicatedState::partition);
+        self.joining.own_tag = self.state_tag();
         out.multicast(Message::Hello(Box::new(Hello {
             nonce: self.joining.nonce,
             at: now,
@@ -43,7 +44,7 @@ impl Engine {
             incarnation: self.incarnation,
             boot: self.boot.clone(),
             protocol: self.protocol,
-            state: self.state_tag(),
+            state: self.joining.own_tag,
             claims: self.runner.claims(),
             instances: self.runner.instances(),
             conf: if is_joining { self.disk.clone() } else { None },

@@ -46,6 +46,7 @@ impl Engine {
         out: &mut EngineOutput,
     ) {
         let Some(tag) = self.state_tag().filter(|tag| tag.branch != their_tag.branch) else { return };
+        let tag = self.joining.own_tag.filter(|sent| sent.branch == tag.branch).unwrap_or(tag);
         let partition =
             self.joining.own_partition.clone().or_else(|| self.replicated().map(ReplicatedState::partition));
         let mine = History { tag: &tag, partition: partition.as_ref() };

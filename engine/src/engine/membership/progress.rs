@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::ids::{NodeId, RequestId, Time};
 
 use crate::engine::membership::merging::Parting;
-use crate::message::{Hello, Message, Partition, Rejoin};
+use crate::message::{Hello, Message, Partition, Rejoin, StateTag};
 
 /// The phase of the daemon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,6 +108,8 @@ pub(crate) struct JoinProgress {
     pub(crate) nonce: u64,
     /// As in this node's newest hello. Both sides must compare the same values.
     pub(crate) own_partition: Option<Partition>,
+    /// Likewise: the lowest member changes when a joining node reports that it has the state.
+    pub(crate) own_tag: Option<StateTag>,
     /// The newest hello of each node in the current membership.
     pub(crate) hellos: BTreeMap<NodeId, Hello>,
     /// Other nodes in the group that have a state, as far as this node knows.
