@@ -7,7 +7,7 @@ use model::conf::types::Service;
 use model::ids::{NodeId, ServiceName, Time};
 use model::placement::constraints::{fits_alone, misfit, standing, unmet_requirement};
 use model::placement::promotion::score;
-use model::placement::usage::Position;
+use model::placement::usage::{Position, Usage as _};
 use model::rhel6_text::ServiceState;
 use model::status::Reason;
 
@@ -141,7 +141,8 @@ impl ServiceView<'_> {
         let rooms = queue.awaited_room(service).filter(|_| self.record.order.is_none());
         let starts = queue.claims(self.name).chain(rooms);
         let starts = starts.map(|(other, node)| (Wait::Start(other.clone()), node));
-        let moves = self.prepared_exclusive_moves(load).map(|(other, node)| (Wait::Move(other.clone()), node));
+        let moves = self.prepared_exclusive_moves(load).chain(self.moves_with_apart_followers(load));
+        let moves = moves.map(|(other, node)| (Wait::Move(other.clone()), node));
         let mut wait = None;
         for (reason, node) in starts.chain(moves) {
             if let Some(at) = ranked.iter().position(|rank| rank.node == node) {
@@ -162,6 +163,25 @@ impl ServiceView<'_> {
             load.note_asked();
             Some((other, self.state.heading(self.conf, record)?))
         })
+    }
+
+    /// The moves that a service from which this one is always apart is about to follow, with their nodes. A start there
+    /// would end such a move, and the next stop would begin it again, without end.
+    fn moves_with_apart_followers(&self, load: &Load<'_>) -> Vec<(&ServiceName, NodeId)> {
+        // Once it has stopped, the leader may wait for this service to start first.
+        let has_owner = |it: &&Service| self.state.services.get(&it.name).is_some_and(|it| it.owner.is_some());
+        let mut moves = Vec::new();
+        for other in self.conf.apart_from(self.name, true).filter(|_| self.record.order.is_none()) {
+            for leader in self.conf.partners(other).filter(has_owner) {
+                if let (Position::Movable(from), Position::Heading(to)) =
+                    (load.position(other), load.position(&leader.name))
+                    && from != to
+                {
+                    moves.push((&leader.name, to));
+                }
+            }
+        }
+        moves
     }
 
     /// A partner must first leave another node, or the decision that brings it to this one must be delivered.
