@@ -8,7 +8,7 @@ use machine::atomic_files::{self, FileError};
 use management::wire::api::{ConfAccepted, ConfDocument, ConfOnDisk, ConfPreview, ProblemCode, PutConf};
 use model::conf::changes::delta::Delta;
 use model::conf::cluster::corosync::MADE;
-use model::conf::document::encoding::decode;
+use model::conf::document::encoding::{DecodedText, decode};
 use model::conf::services::data_id;
 use model::conf::{Document, Finding, Severity, agent_validation};
 use model::control_socket::{PutConfResult, Reply, STORE_LIMIT, SocketRequest};
@@ -57,7 +57,7 @@ pub(crate) async fn read(app: &App) -> Result<Option<(ConfHeader, String)>, ApiE
     let bytes = atomic_files::off_loop(move || atomic_files::read(&path)).await?;
     Ok(bytes.map(|bytes| {
         // Show as much of an undecodable file as possible. Its findings explain the problem.
-        let text = decode(bytes.clone()).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
+        let text = DecodedText::of(&bytes).text;
         (ConfHeader::of(&text), text)
     }))
 }
@@ -225,7 +225,7 @@ pub(crate) async fn prepare_start(app: &App) -> Result<StartRequirements, String
     let told = |error: &FileError| model::chain(error);
     let path = app.options.conf.clone();
     let bytes = atomic_files::off_loop(move || atomic_files::read(&path)).await.map_err(|error| told(&error))?;
-    let text = bytes.and_then(|bytes| decode(bytes).ok()).ok_or_else(|| {
+    let text = bytes.and_then(|bytes| decode(&bytes).ok()).ok_or_else(|| {
         format!("cannot read {} on this node; create a cluster, or add the node to one", app.options.conf.display())
     })?;
     let findings = check(&text);

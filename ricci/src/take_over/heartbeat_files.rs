@@ -5,12 +5,13 @@ use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
+use imports::BYTES_MAX;
 use imports::heartbeat::HeartbeatFiles;
-use imports::{BYTES_MAX, decode};
 use machine::atomic_files::{self, off_loop};
 use management::wire::api::ProblemCode;
 use model::sentence;
 
+use super::text_of;
 use crate::http::problem::ApiError;
 
 /// Installation prefixes of packages and of builds from source.
@@ -54,7 +55,7 @@ fn read_text(path: &Path, keys: Option<&Metadata>) -> Result<String, ApiError> {
             max = BYTES_MAX / 1024
         )));
     }
-    Ok(decode(&atomic_files::read(path)?.unwrap_or_default()))
+    text_of(path, &atomic_files::read(path)?.unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use model::adoption::{Adoption, AdoptionForecast};
 use model::conf::types::Conf;
 use model::control_socket::{Reply, SocketRequest};
 use model::ids::Time;
+use model::sentence;
 use model::sentence::Text;
 use node::corosync::identity;
 use node::fencing::sbd;
@@ -43,6 +44,16 @@ type AppState = State<Arc<App>>;
 const RELEASE_LIMIT: Duration = Duration::from_secs(15);
 const CONTINUE_TIMER: &str = "keepalived-continue.timer";
 const POLL: Duration = Duration::from_millis(100);
+
+/// The text of another cluster manager's file.
+fn text_of(path: &Path, bytes: &[u8]) -> Result<String, ApiError> {
+    imports::decode(bytes).map_err(|_| {
+        ApiError::refused(sentence!(
+            "the file {path} contains NUL bytes, as in UTF-32 or in UTF-16 without a byte order mark; save it as UTF-8",
+            path = path.to_string_lossy()
+        ))
+    })
+}
 
 pub(super) async fn ask_pacemaker(State(app): AppState) -> Result<Json<PacemakerForecast>, ApiError> {
     pacemaker::forecast(&app.options.run_dir).await.map(Json)

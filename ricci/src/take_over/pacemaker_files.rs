@@ -4,13 +4,13 @@
 use std::fs;
 use std::path::Path;
 
-use imports::decode;
 use imports::pacemaker::{PacemakerFiles, without_status};
 use machine::atomic_files::{self, off_loop};
 use management::wire::api::ProblemCode;
 use model::conf::BYTES_MAX;
 use model::sentence;
 
+use super::text_of;
 use crate::http::problem::ApiError;
 
 pub(crate) async fn read() -> Result<PacemakerFiles, ApiError> {
@@ -38,7 +38,7 @@ fn read_text(path: &Path) -> Result<Option<String>, ApiError> {
         let max = BYTES_MAX / 1024;
         return Err(ApiError::refused(sentence!("the file {path} is larger than {max} KiB", path = shown, max)));
     }
-    Ok(atomic_files::read(path)?.map(|bytes| decode(&bytes)))
+    atomic_files::read(path)?.map(|bytes| text_of(path, &bytes)).transpose()
 }
 
 #[cfg(test)]

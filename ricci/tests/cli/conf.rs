@@ -89,7 +89,7 @@ fn file_that_is_not_a_cluster_conf_fails_with_a_message() {
     let desk = ConfFolder::with("");
     std::fs::write(desk.file(), b"<cluster name='\xff'/>").unwrap();
     let ran = desk.run("ccs_config_validate", &[]);
-    assert!(ran.err.contains("byte 0xFF is not valid UTF-8; convert the file with: iconv"), "{}", ran.err);
+    assert!(ran.err.contains("line 1 is not valid UTF-8; convert the file with iconv"), "{}", ran.err);
     std::fs::write(desk.file(), vec![b' '; 11 << 20]).unwrap();
     let ran = desk.run("ccs_config_validate", &[]);
     assert!(ran.code == 1 && ran.err.contains("exceeds the size limit"), "{}", ran.err);

@@ -1,7 +1,7 @@
 //! Normalizes the files of any format: encodings, line ends, and characters that a web page or a Chinese input method
 //! substituted for ASCII. Used by each file's parser.
 
-use model::conf::document::encoding;
+use model::conf::document::encoding::{DecodedText, NotText};
 use model::sentence;
 
 use crate::{File, Report};
@@ -30,23 +30,9 @@ pub(crate) struct Line {
     pub(crate) is_repaired: bool,
 }
 
-/// Decodes UTF-8, UTF-16, UTF-32, or the encoding that an XML file declares. Any other byte becomes U+FFFD, which is
-/// harmless in comments.
-pub fn decode(bytes: &[u8]) -> String {
-    // Without a byte order mark, the zero byte of an ASCII character identifies UTF-16.
-    let text = match bytes {
-        [0xff, 0xfe, 0, 0, ..] => encoding::decode(bytes.to_vec()).ok(),
-        [0xff, 0xfe, ..] | [1..=127, 0, ..] => Some(decode_utf16(bytes, u16::from_le_bytes)),
-        [0xfe, 0xff, ..] | [0, 1..=127, ..] => Some(decode_utf16(bytes, u16::from_be_bytes)),
-        _ => encoding::decode(bytes.to_vec()).ok(),
-    };
-    let text = text.unwrap_or_else(|| String::from_utf8_lossy(bytes).into_owned());
-    text.trim_start_matches('\u{feff}').to_owned()
-}
-
-fn decode_utf16(bytes: &[u8], read: fn([u8; 2]) -> u16) -> String {
-    let units = bytes.as_chunks().0.iter().map(|&pair| read(pair));
-    char::decode_utf16(units).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
+/// The text of a file without its byte order mark. An invalid byte becomes U+FFFD, which is harmless in comments.
+pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
+    Ok(DecodedText::of(bytes).lossy()?.trim_start_matches('\u{feff}').to_owned())
 }
 
 /// The text of a file; empty if the file cannot be used. `if_missing` says where to find the file.
@@ -187,10 +173,11 @@ mod tests {
     fn files_in_utf_16_are_read() {
         let little = [0xff, 0xfe, b'a', 0, b'\n', 0, 0x2d, 0x4e];
         let big = [0xfe, 0xff, 0, b'a', 0, b'\n', 0x4e, 0x2d];
-        assert_eq!(decode(&little), "a\n中");
-        assert_eq!(decode(&big), "a\n中");
-        assert_eq!(decode(b"\xb6\xd4 a"), "\u{fffd}\u{fffd} a");
-        assert_eq!(decode(b"\xef\xbb\xbfnode a"), "node a");
+        assert_eq!(decode(&little).unwrap(), "a\n中");
+        assert_eq!(decode(&big).unwrap(), "a\n中");
+        assert_eq!(decode(b"\xb6\xd4 a").unwrap(), "\u{fffd}\u{fffd} a");
+        assert_eq!(decode(b"\xef\xbb\xbfnode a").unwrap(), "node a");
+        assert_eq!(decode(&little[2..]), Err(NotText::NulBytes));
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub(crate) fn samples() -> Vec<String> {
 fn folder(text: &str) -> Folder {
     let mut files = text.splitn(FILES.len(), SEPARATOR);
     let [ha_cf, haresources, authkeys, director, cib] =
-        FILES.map(|_| files.next().filter(|file| !file.is_empty()).map(|file| decode(file.as_bytes())));
+        FILES.map(|_| files.next().filter(|file| !file.is_empty()).and_then(|file| decode(file.as_bytes()).ok()));
     Folder {
         ha_cf,
         haresources,

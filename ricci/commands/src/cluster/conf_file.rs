@@ -63,7 +63,7 @@ pub fn read(path: &Path) -> Result<String, ConfFileError> {
     if bytes.len() > conf::BYTES_MAX {
         return Err(ConfFileError::TooLong { path: path.to_owned() });
     }
-    decode(bytes).map_err(|source| ConfFileError::NotText { path: path.to_owned(), source })
+    decode(&bytes).map_err(|source| ConfFileError::NotText { path: path.to_owned(), source })
 }
 
 /// Formats problems like a compiler, `FILE:LINE:COLUMN: error: …`, followed by the hint. Omits those below the

@@ -8,6 +8,7 @@ use std::time::Duration;
 use machine::systemd;
 use management::formats::masking::Mask;
 use management::wire::logs::{JournalRecord, LogQuery, NodeLog, Selection};
+use model::conf::document::encoding::DecodedText;
 use node::output::server_passwords;
 use node::secrets::Secrets;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
@@ -46,7 +47,7 @@ impl LocalConf {
             Ok(text) => Some(text),
             Err(ConfFileError::Unreadable { source, .. }) if source.kind() == io::ErrorKind::NotFound => None,
             Err(ConfFileError::NotText { path, .. }) => match std::fs::read(&path) {
-                Ok(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
+                Ok(bytes) => Some(DecodedText::of(&bytes).text),
                 Err(source) => return Err(ConfFileError::Unreadable { path, source }),
             },
             Err(error) => return Err(error),

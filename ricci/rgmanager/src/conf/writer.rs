@@ -149,7 +149,7 @@ fn store(files: &Files, conf: ConfText) -> DiskResult {
 
 /// A new node's name is resolved before the configuration is activated, and never needed again.
 fn unresolved_name(files: &Files, next: &ConfText) -> Option<String> {
-    let active = encoding::decode(files.cluster_conf().ok()??).ok().filter(|text| *text != next.text)?;
+    let active = encoding::decode(&files.cluster_conf().ok()??).ok().filter(|text| *text != next.text)?;
     let active = model::conf::load_view(&active)?;
     let next = model::conf::load_view(&next.text)?;
     conf::resolve_new_names(&active, &next, files.paths().corosync_dir())

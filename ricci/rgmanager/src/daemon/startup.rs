@@ -111,7 +111,7 @@ async fn serve(options: Options) -> Result<DaemonExit, StartError> {
 fn conf_on_disk(files: &Files) -> Result<ConfText, StartError> {
     let path = || files.paths().cluster_conf.clone();
     let bytes = files.cluster_conf()?.ok_or_else(|| StartError::NoConf { path: path() })?;
-    let text = decode(bytes).map_err(|source| StartError::ConfNotText { path: path(), source })?;
+    let text = decode(&bytes).map_err(|source| StartError::ConfNotText { path: path(), source })?;
     // A text that is not a cluster.conf has no version; the engine refuses it with all findings.
     let version = model::conf::load_view(&text).map(|conf| conf.version).unwrap_or_default();
     Ok(ConfText { version, digest: model::conf::digest(&text), text })

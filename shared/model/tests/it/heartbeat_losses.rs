@@ -165,17 +165,15 @@ fn damaged_stonith_lines_do_not_show_their_password() {
 fn line_ends_and_encodings_do_not_change_the_result() {
     let clean = folder("# 主节点\ndeadtime 20\n", "web1 198.51.100.8 \\\n  ldirectord\nweb2 nginx\n");
     let expected = import(&clean);
-    let encodings: [fn(&str) -> Vec<u8>; 6] = [
+    let encodings: [fn(&str) -> Vec<u8>; 4] = [
         |text| text.into(),
         |text| format!("\u{feff}{text}").into(),
-        |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
         |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        |text| format!("\u{feff}{text}").chars().flat_map(|c| u32::from(c).to_le_bytes()).collect(),
+        |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
     ];
     for line_end in ["\n", "\r\n", "\r", "\r\r\n", "\u{85}", "\u{2028}"] {
         for (number, encode) in encodings.iter().enumerate() {
-            let saved = |text: &str| decode(&encode(&text.replace('\n', line_end)));
+            let saved = |text: &str| decode(&encode(&text.replace('\n', line_end))).unwrap();
             let import = import(&Folder {
                 ha_cf: clean.ha_cf.as_deref().map(saved),
                 haresources: clean.haresources.as_deref().map(saved),
@@ -189,6 +187,6 @@ fn line_ends_and_encodings_do_not_change_the_result() {
 
 #[test]
 fn value_in_another_encoding_is_reported() {
-    let import = import(&folder("", &decode(b"# M\xfcller\nweb1 Filesystem::/dev/vdb::/srv/b\xfccher::xfs")));
+    let import = import(&folder("", &decode(b"# M\xfcller\nweb1 Filesystem::/dev/vdb::/srv/b\xfccher::xfs").unwrap()));
     assert_eq!(mistakes(&import), ["haresources:2 encoding: the line contains characters that are not UTF-8"]);
 }

@@ -183,7 +183,12 @@ fn read_required(path: &str, limit: usize) -> Result<String, CcsError> {
     if bytes.len() > limit {
         return Err(CcsError::new(format!("{path} is larger than {} KiB", limit / 1024)));
     }
-    Some(decode(&bytes)).filter(|text| !text.trim().is_empty()).ok_or_else(|| CcsError::new(format!("{path} is empty")))
+    let text = text_of(Path::new(path), &bytes)?;
+    Some(text).filter(|text| !text.trim().is_empty()).ok_or_else(|| CcsError::new(format!("{path} is empty")))
+}
+
+fn text_of(path: &Path, bytes: &[u8]) -> Result<String, CcsError> {
+    decode(bytes).map_err(|error| CcsError::new(format!("{}: {error}", path.display())))
 }
 
 /// `OLD=NEW` for each node that is to be renamed.
@@ -239,7 +244,7 @@ fn read_directors(directory: &Path) -> Result<BTreeMap<String, String>, CcsError
 /// `None`: there is no such file.
 fn read(path: &Path) -> Result<Option<String>, CcsError> {
     // A character takes up to four bytes; longer input is rejected by the length check.
-    Ok(read_bytes(path, 4 * BYTES_MAX)?.map(|bytes| decode(&bytes)))
+    read_bytes(path, 4 * BYTES_MAX)?.map(|bytes| text_of(path, &bytes)).transpose()
 }
 
 /// Reads a little more than `limit`, so that the caller notices a longer file.

@@ -1,84 +1,58 @@
-//! Decodes a cluster.conf from the encodings that editors use: UTF-8, UTF-16, UTF-32, or Latin-1 if the XML declaration
-//! specifies it.
+//! Turns the bytes of a file into text: UTF-8, or the encoding that a byte order mark or the XML declaration specifies.
 //!
-//! Called wherever the file is read from disk. UTF-8 input is kept byte for byte, because members compare its digest.
-//! Output is always UTF-8.
+//! Called wherever cluster.conf or the file of another cluster manager is read from disk.
 
+use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
 use thiserror::Error;
 
 /// A file that is not text in any supported encoding.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("line {line}: byte 0x{byte:02X} is not valid UTF-8; convert the file with: iconv -f {from} -t UTF-8")]
-pub struct NotText {
-    pub line: usize,
-    pub byte: u8,
-    /// The probable encoding, by its iconv name.
-    pub from: String,
+pub enum NotText {
+    #[error("line {line} is not valid {encoding}; convert the file with iconv, or save it as UTF-8")]
+    InvalidBytes { line: usize, encoding: &'static str },
+    #[error("the file contains NUL bytes, as in UTF-32 or in UTF-16 without a byte order mark; save it as UTF-8")]
+    NulBytes,
 }
 
-/// Single-byte encodings.
-const LATIN: [&str; 5] = ["iso-8859-1", "latin1", "latin-1", "windows-1252", "cp1252"];
+/// The text of a file, with U+FFFD in place of invalid bytes.
+pub struct DecodedText {
+    pub text: String,
+    /// The encoding that the file violates, if any.
+    violated: Option<&'static Encoding>,
+}
 
-/// The Windows characters that replace Latin-1's control characters, from 0x80.
-const WINDOWS: [char; 32] = [
-    '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}', '\u{90}', '‘', '’',
-    '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
-];
-
-/// The text of a file.
-pub fn decode(bytes: Vec<u8>) -> Result<String, NotText> {
-    if let Some(text) = decode_utf32(&bytes).or_else(|| decode_utf16(&bytes)) {
-        return Ok(declared_as_utf8(&text));
-    }
-    let error = match String::from_utf8(bytes) {
-        Ok(text) => return Ok(text),
-        Err(error) => error,
-    };
-    let valid = error.utf8_error().valid_up_to();
-    let bytes = error.into_bytes();
-    // The declaration is ASCII.
-    let declared = declaration(&String::from_utf8_lossy(&bytes[..valid])).map(|(_, name)| name.to_ascii_lowercase());
-    match declared {
-        Some(name) if LATIN.contains(&name.as_str()) => {
-            let character = |byte: &u8| match byte {
-                0x80..=0x9f => WINDOWS[usize::from(byte - 0x80)],
-                byte => char::from(*byte),
-            };
-            Ok(declared_as_utf8(&bytes.iter().map(character).collect::<String>()))
+impl DecodedText {
+    /// Valid UTF-8 is kept byte for byte whatever it declares, because members compare the digest of cluster.conf.
+    pub fn of(bytes: &[u8]) -> Self {
+        let as_utf8 = String::from_utf8_lossy(bytes);
+        if as_utf8.as_bytes() == bytes {
+            return Self { text: as_utf8.into_owned(), violated: None };
         }
-        declared => Err(NotText {
-            line: bytes[..valid].iter().filter(|byte| **byte == b'\n').count() + 1,
-            byte: bytes[valid],
-            from: declared.filter(|name| name != "utf-8").unwrap_or_else(|| "ISO-8859-1".to_owned()).to_uppercase(),
-        }),
+        let declared = declaration(&as_utf8).and_then(|(_, name)| encoding_named(name));
+        let (text, used, has_errors) = declared.unwrap_or(UTF_8).decode(bytes);
+        Self { text: declared_as_utf8(&text), violated: has_errors.then_some(used) }
+    }
+
+    /// For formats in which an invalid byte does no harm in a comment.
+    pub fn lossy(self) -> Result<String, NotText> {
+        if self.text.contains('\0') { Err(NotText::NulBytes) } else { Ok(self.text) }
     }
 }
 
-/// `None` if the input is not UTF-32. Its byte order mark starts like that of UTF-16.
-fn decode_utf32(bytes: &[u8]) -> Option<String> {
-    let (is_little, body) = match bytes {
-        [0xff, 0xfe, 0, 0, rest @ ..] => (true, rest),
-        [0, 0, 0xfe, 0xff, rest @ ..] => (false, rest),
-        [b'<', 0, 0, 0, ..] => (true, bytes),
-        [0, 0, 0, b'<', ..] => (false, bytes),
-        _ => return None,
-    };
-    let read = if is_little { u32::from_le_bytes } else { u32::from_be_bytes };
-    body.as_chunks().0.iter().map(|&unit| char::from_u32(read(unit))).collect()
+/// The text of a file that has no invalid byte.
+pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
+    let decoded = DecodedText::of(bytes);
+    let violated = decoded.violated;
+    let text = decoded.lossy()?;
+    let Some(encoding) = violated else { return Ok(text) };
+    let line = text.lines().take_while(|line| !line.contains(char::REPLACEMENT_CHARACTER)).count() + 1;
+    Err(NotText::InvalidBytes { line, encoding: encoding.name() })
 }
 
-/// `None` if the input is not UTF-16. Without a byte order mark, the zero byte next to the leading `<` identifies it.
-fn decode_utf16(bytes: &[u8]) -> Option<String> {
-    let (is_little, body) = match bytes {
-        [0xff, 0xfe, rest @ ..] => (true, rest),
-        [0xfe, 0xff, rest @ ..] => (false, rest),
-        [b'<', 0, ..] => (true, bytes),
-        [0, b'<', ..] => (false, bytes),
-        _ => return None,
-    };
-    let read = if is_little { u16::from_le_bytes } else { u16::from_be_bytes };
-    let units = body.as_chunks().0.iter().map(|&pair| read(pair));
-    char::decode_utf16(units).collect::<Result<String, _>>().ok()
+/// Python writes `latin-1`, which is not a registered name. A declaration that can be read as ASCII is not in UTF-16.
+fn encoding_named(name: &str) -> Option<&'static Encoding> {
+    let registered = Encoding::for_label(name.as_bytes()).map(Encoding::output_encoding);
+    registered.or(name.eq_ignore_ascii_case("latin-1").then_some(WINDOWS_1252))
 }
 
 /// The position and name of the encoding in the XML declaration.
@@ -112,32 +86,57 @@ mod tests {
         text.chars().map(|c| u8::try_from(u32::from(c)).unwrap()).collect()
     }
 
+    fn utf16(text: &str, order: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.replace("UTF-8", "UTF-16").encode_utf16().flat_map(order).collect()
+    }
+
+    fn utf32(text: &str, order: fn(u32) -> [u8; 4]) -> Vec<u8> {
+        text.chars().map(u32::from).flat_map(order).collect()
+    }
+
     #[test]
     fn supported_encodings_decode_to_same_text() {
-        assert_eq!(decode(CLEAN.into()).as_deref(), Ok(CLEAN));
-        assert_eq!(decode(latin(&CLEAN.replace("UTF-8", "ISO-8859-1"))).as_deref(), Ok(CLEAN));
-        let units = || CLEAN.replace("UTF-8", "UTF-16").encode_utf16().collect::<Vec<u16>>();
-        let little: Vec<u8> = units().into_iter().flat_map(u16::to_le_bytes).collect();
-        let big: Vec<u8> = [0xfe, 0xff].into_iter().chain(units().into_iter().flat_map(u16::to_be_bytes)).collect();
-        assert_eq!(decode(little).as_deref(), Ok(CLEAN));
-        assert_eq!(decode(big).as_deref(), Ok(CLEAN));
-        let units = || CLEAN.replace("UTF-8", "UTF-32").chars().map(u32::from).collect::<Vec<u32>>();
-        let little: Vec<u8> =
-            [0xff, 0xfe, 0, 0].into_iter().chain(units().into_iter().flat_map(u32::to_le_bytes)).collect();
-        let big: Vec<u8> = units().into_iter().flat_map(u32::to_be_bytes).collect();
-        assert_eq!(decode(little).as_deref(), Ok(CLEAN));
-        assert_eq!(decode(big).as_deref(), Ok(CLEAN));
+        let marked = format!("\u{feff}{CLEAN}");
+        let declared = ["ISO-8859-1", "latin1", "Latin-1", "windows-1252", "cp1252"];
+        let files = declared.map(|name| latin(&CLEAN.replace("UTF-8", name))).into_iter();
+        for file in files.chain([CLEAN.into(), utf16(&marked, u16::to_le_bytes), utf16(&marked, u16::to_be_bytes)]) {
+            assert_eq!(decode(&file).as_deref(), Ok(CLEAN), "{file:?}");
+        }
+        let chinese = decode(b"<?xml version='1.0' encoding='GBK'?><!-- \xd6\xd0 -->");
+        assert_eq!(chinese.as_deref(), Ok("<?xml version='1.0' encoding='UTF-8'?><!-- 中 -->"));
     }
 
     #[test]
     fn utf_8_is_unchanged_regardless_of_declaration() {
-        let text = "<?xml version='1.0' encoding='ISO-8859-1'?><cluster/>";
-        assert_eq!(decode(text.into()).as_deref(), Ok(text));
+        for text in ["<?xml version='1.0' encoding='ISO-8859-1'?><cluster name='é'/>", "\u{feff}<cluster/>"] {
+            assert_eq!(decode(text.as_bytes()).as_deref(), Ok(text));
+        }
     }
 
     #[test]
     fn undeclared_encoding_is_reported_with_line_and_remedy() {
-        let error = decode(latin(CLEAN)).unwrap_err().to_string();
-        assert_eq!(error, "line 2: byte 0xE9 is not valid UTF-8; convert the file with: iconv -f ISO-8859-1 -t UTF-8");
+        for declared in ["UTF-8", "UTF-16", "unheard-of"] {
+            let error = decode(&latin(&CLEAN.replace("UTF-8", declared))).unwrap_err().to_string();
+            assert_eq!(error, "line 2 is not valid UTF-8; convert the file with iconv, or save it as UTF-8");
+        }
+    }
+
+    #[test]
+    fn truncated_utf_16_is_reported() {
+        let file = utf16("\u{feff}<cluster/>\n<", u16::to_le_bytes);
+        assert_eq!(decode(&file[..file.len() - 1]), Err(NotText::InvalidBytes { line: 2, encoding: "UTF-16LE" }));
+    }
+
+    #[test]
+    fn utf_32_and_unmarked_utf_16_are_refused() {
+        let marked = format!("\u{feff}{CLEAN}");
+        for file in [
+            utf16(CLEAN, u16::to_le_bytes),
+            utf16("<cluster/>", u16::to_be_bytes),
+            utf32(&marked, u32::to_le_bytes),
+            utf32(&marked, u32::to_be_bytes),
+        ] {
+            assert_eq!(decode(&file), Err(NotText::NulBytes), "{file:?}");
+        }
     }
 }
