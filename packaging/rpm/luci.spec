@@ -232,6 +232,14 @@ getent passwd luci >/dev/null ||
     useradd --system --user-group --home-dir /var/lib/luci --no-create-home --shell /sbin/nologin --comment "Cluster console" luci
 
 %pre -n ricci
+# This release cannot work with a member before 0.6.0. A stopped node of any release may be upgraded.
+pid=$(systemctl show --value -p MainPID rgmanager 2>/dev/null) || pid=0
+if [ "${pid:-0}" != 0 ] && { "/proc/$pid/exe" --version; timeout 20 clustat -o json; } 2>/dev/null |
+    grep -Eq '^rgmanager 0\.[0-5]\.|^  "protocol": ([0-9]|1[01]),?$'; then
+    echo "Cannot upgrade ricci: a member of this cluster runs a release before 0.6.0." >&2
+    echo "Upgrade all nodes to 0.6.0 and reload rgmanager first, or stop rgmanager on all nodes." >&2
+    exit 1
+fi
 # "passwd ricci" sets the password that pairs a console with this node. Nobody can log in with this account.
 getent passwd ricci >/dev/null ||
     useradd --system --user-group --home-dir /var/lib/ricci --no-create-home --shell /sbin/nologin --comment "Pairing with luci" ricci
