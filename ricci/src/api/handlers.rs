@@ -334,7 +334,7 @@ pub(super) async fn try_conf(
     match app.rgmanager.ask(&SocketRequest::CheckConf { text: check.text }, model::control_socket::CHECK_LIMIT).await {
         Ok(Reply::Findings { findings }) => Ok(Json(CheckConfResponse { findings })),
         Ok(other) => Err(unexpected(&other).into()),
-        // An earlier rgmanager does not know the request.
+        // rgmanager is ending, or does not respond.
         Err(SocketError::Told(text)) => Err(ApiError::new(ProblemCode::NotFound, text)),
         Err(error) => Err(error.into()),
     }
@@ -364,7 +364,7 @@ pub(super) async fn explain_node(State(app): AppState, Path(node): Path<String>)
     match app.rgmanager.ask(&SocketRequest::ExplainNode { node: NodeName(node) }, ASK_WAIT).await {
         Ok(Reply::Explanations { explanations }) => Ok(Json(explanations)),
         Ok(other) => Err(unexpected(&other).into()),
-        // After an upgrade, the old rgmanager may still run and not support this query.
+        // The node does not exist, or this node is not a member yet.
         Err(SocketError::Told(text)) => Err(ApiError::new(ProblemCode::NotFound, text)),
         Err(error) => Err(error.into()),
     }

@@ -71,7 +71,6 @@ async fn all_services_are_explained_for_one_node() {
     });
     let told: Vec<Explanation> = manager.get(&node, "/v1/nodes/n1/why").await.json().await.unwrap();
     assert_eq!(told, [explanation()]);
-    // An older rgmanager that has not been restarted: luci falls back to the old query.
     problem(manager.get(&node, "/v1/nodes/n2/why").await, 404, ProblemCode::NotFound).await;
     assert_eq!(rgmanager.asked().len(), 2);
 }

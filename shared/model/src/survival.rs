@@ -12,7 +12,7 @@ use crate::placement::prerequisites::is_lack;
 use crate::rhel6_text::ServiceState;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
-use crate::status::{ClusterStatus, DatabaseReason, Reason, Refusal, failed_trial, legacy_texts};
+use crate::status::{ClusterStatus, DatabaseReason, Reason, Refusal, failed_trial};
 pub use crate::status::{Fault, WeakPoint, WeakPointCause};
 
 /// Which failures to try, and with which configuration.
@@ -293,7 +293,7 @@ fn is_lack_of_standby(reason: &Reason) -> bool {
 
 fn is_of_trial(why: &Text) -> bool {
     let model = failed_trial(&NodeName::default(), &Text::default());
-    why.sentence().is_some_and(|said| said.has_form_of(&model) || legacy_texts::is_failed_trial(said))
+    why.sentence().is_some_and(|said| said.has_form_of(&model))
 }
 
 #[cfg(test)]

@@ -49,7 +49,7 @@ async fn look(watcher: &Watcher, since: &mut UnusedSecrets) -> Result<(), RepoEr
     }
     for node in watcher.repo.nodes_of(watcher.cluster).await?.iter().filter(|node| node.paired_at.is_some()) {
         let Ok(ricci) = watcher.clients.paired(node) else { continue };
-        // An unresponsive node keeps its secrets; an older ricci has none.
+        // An unresponsive node keeps its secrets.
         let Ok(names) = ricci.call(calls::SECRET_NAMES, &()).await else { continue };
         for name in forgettable(&node.name, &names.present, &used, since, Instant::now()) {
             match ricci.call(calls::DELETE_SECRET.of(&name), &()).await {

@@ -5,7 +5,7 @@ use axum::extract::State;
 use backend::app::{App, AppError};
 use backend::repo::clusters::Cluster;
 use model::conf::services::placement::PlacementRule;
-use model::placement::why::PredictedChange;
+use model::placement::why::{Assumption, PredictedChange};
 use model::status::Command;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -39,7 +39,7 @@ async fn rules(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Vec<P
 }
 
 async fn rebalance(State(app): State<App>, cluster: Cluster) -> ApiResult<Json<Rebalance>> {
-    let prediction = app.predict_rebalance(&cluster).await?.what;
+    let prediction = app.predict(&cluster, &Assumption::Rebalance).await?.what;
     if let Some(refusal) = prediction.refused {
         return Err(AppError::Conflict(refusal.text).into());
     }

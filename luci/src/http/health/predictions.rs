@@ -47,12 +47,7 @@ pub(in crate::http) async fn node_why(
 ) -> Page {
     let node = app.node(&cluster, &node).await?.name;
     let snapshot = snapshot(&app, &cluster);
-    let services: Vec<ServiceName> = snapshot
-        .status
-        .as_deref()
-        .map(|status| status.services.iter().map(|service| service.name.clone()).collect())
-        .unwrap_or_default();
-    let why = spoken(app.explain_node(&cluster, &node, &services).await)?;
+    let why = spoken(app.explain_node(&cluster, &node).await)?;
     render(&NodeWhyPage {
         head: HeadPanel::new(&cluster.name, &snapshot, &who),
         shell: cluster_shell(&app, who, &cluster, "nodes", "head").await?,

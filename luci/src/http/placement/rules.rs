@@ -7,6 +7,7 @@ use model::conf::edit::{AttributeChanges, Edit};
 use model::conf::services::placement::{Condition, Dimension, PlacementRule, read_names};
 use model::conf::types::{Conf, Node};
 use model::ids::{NodeName, ServiceName};
+use model::placement::why::Assumption;
 use model::sentence;
 use model::sentence::{Sentence, Text};
 use model::status::{ClusterStatus, Command};
@@ -208,7 +209,7 @@ pub(in crate::http) async fn set_nodes(State(app): State<App>, cluster: Cluster,
 }
 
 pub(in crate::http) async fn rebalance_form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
-    let told = app.predict_rebalance(&cluster).await;
+    let told = app.predict(&cluster, &Assumption::Rebalance).await;
     let requests = told.as_ref().map(|told| told.what.requests()).unwrap_or_default();
     let target = |request: &Command| match request {
         Command::Migrate { service, to } | Command::Relocate { service, to: Some(to) } => {

@@ -131,8 +131,6 @@ pub struct NodeState {
     pub fault: Option<fn(&mut NodeHealth)>,
     /// Runs the first release of ricci.
     pub is_old: bool,
-    /// The version that ricci and rgmanager report, if not the current one.
-    pub release: Option<&'static str>,
     /// Lines of the journal besides the events.
     pub journal: Vec<management::wire::logs::JournalRecord>,
     /// Overrides the default version.
@@ -947,7 +945,7 @@ async fn report(State(server): State<Server>) -> Json<NodeReport> {
         enabled_at_boot: node.enabled,
         version: Some("3.1.7".into()),
     };
-    let release = node.release.unwrap_or(env!("CARGO_PKG_VERSION"));
+    let release = env!("CARGO_PKG_VERSION");
     let corosync = DaemonState { version: node.corosync_version.clone().or(daemon.version.clone()), ..daemon.clone() };
     let conf = node.conf.as_ref().and_then(|text| parsed(text).map(|conf| (conf, known_digest(text))));
     Json(NodeReport {
@@ -1504,9 +1502,6 @@ async fn node_why(State(server): State<Server>, Path(node): Path<String>) -> Res
     }
     let status = server.fake.status(&server.name);
     let world = server.fake.world.lock().expect("lock");
-    if world.nodes[&server.name].secrets.is_none() {
-        return problem(StatusCode::NOT_FOUND, ProblemCode::NotFound, "there is nothing at this path");
-    }
     Json(world.explain_node(&node, &status)).into_response()
 }
 
@@ -1639,9 +1634,6 @@ async fn start(State(server): State<Server>) -> Response {
 
 async fn claim(State(server): State<Server>, Json(request): Json<LeaseRequest>) -> Response {
     let mut world = server.fake.world.lock().expect("lock");
-    if world.nodes[&server.name].is_old {
-        return no_path(calls::CLAIM.spec.path);
-    }
     Json(world.leases.entry(server.name.clone()).or_default().handle(&request, now().0)).into_response()
 }
 

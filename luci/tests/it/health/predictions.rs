@@ -53,15 +53,9 @@ async fn every_state_and_every_cell_leads_to_its_reason() {
     ] {
         assert!(why.text().contains(words), "{words}: {}", why.text());
     }
-    // Older nodes do not support this query and are queried per service.
-    for older in [true, false] {
-        fake.change(|world| {
-            world.nodes.values_mut().for_each(|node| node.secrets = (!older).then(Default::default));
-        });
-        let node = anna.get("/clusters/alpha/nodes/node2/why").await;
-        assert!(node.body.contains("data-test=\"why-service:web\""), "{}", node.text());
-        assert!(node.text().contains("next choice") && node.text().contains("is a cluster member"), "{}", node.text());
-    }
+    let node = anna.get("/clusters/alpha/nodes/node2/why").await;
+    assert!(node.body.contains("data-test=\"why-service:web\""), "{}", node.text());
+    assert!(node.text().contains("next choice") && node.text().contains("is a cluster member"), "{}", node.text());
     assert_eq!(anna.get("/clusters/alpha/services/service:none/why").await.status, StatusCode::NOT_FOUND);
     assert_eq!(anna.get("/clusters/alpha/nodes/nobody/why").await.status, StatusCode::NOT_FOUND);
 }

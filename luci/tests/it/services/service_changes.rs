@@ -84,21 +84,6 @@ async fn events_outages_and_availability_follow_a_rename() {
 }
 
 #[tokio::test]
-async fn rename_is_refused_while_a_node_has_an_older_release() {
-    let mut stage = shop().await;
-    stage.fake.change(|world| world.nodes.get_mut("node3").expect("node3").release = Some("0.2.0"));
-    stage.luci.app.watchers.nudge(stage.luci.app.cluster("alpha").await.expect("alpha").id);
-    stage.browser.wait_for(&format!("{API}/nodes"), "0.2.0").await;
-    let refused = change(&mut stage, "POST", "/services/web/rename", json!({ "name": "www" })).await;
-    assert!(
-        refused.status == StatusCode::CONFLICT && refused.body.contains("newer ricci on node3"),
-        "{}",
-        refused.body
-    );
-    assert!(service(&stage, "web").is_some());
-}
-
-#[tokio::test]
 async fn copy_needs_its_own_address_and_disk_and_stays_disabled() {
     let mut stage = shop().await;
     let (form, original) = (format!("{WEB}/copy"), service(&stage, "web"));

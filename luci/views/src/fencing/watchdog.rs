@@ -61,7 +61,7 @@ fn line(node: &Node, status: Option<&ClusterStatus>, proofs: &[MethodStanding]) 
             sentence!("{node} is not a cluster member", node = node.name).into(),
         ),
         (_, Some(own), None) => {
-            let unusable = own.alarms.iter().find(|alarm| alarm.topic() == Some(AlarmTopic::Watchdog));
+            let unusable = own.alarms.iter().find(|alarm| alarm.topic == Some(AlarmTopic::Watchdog));
             let alarm = unusable.or_else(|| own.fence_alarm(&method?.name));
             let why = alarm.map(|alarm| sentence!("{text}. {^hint}", text = alarm.cause, hint = alarm.remedy).into());
             (Badge { kind: Kind::Bad, word: "not armed" }, why.unwrap_or_default())

@@ -382,7 +382,6 @@ impl EvidenceLedger {
             hazards(&Vec::from_iter(self.members.iter().map(|(node, member)| (node.clone(), &*member.facts))));
         let port = fast_detection::heartbeat_port(conf).unwrap_or_default();
         for (node, member) in &self.members {
-            // Members of earlier releases may send none.
             let unheard = member.unheard.iter().find(|other| self.members.contains_key(*other));
             all.extend(unheard.map(|other| no_heartbeats(node, other, port)));
         }

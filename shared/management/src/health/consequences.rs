@@ -11,7 +11,7 @@ use super::checks::{Check, Finding};
 pub(super) fn of_alarm(node: &NodeName, alarm: &Alarm) -> Option<Sentence> {
     let service = alarm.service.as_ref().map(|service| service.bare());
     Some(match alarm.kind {
-        AlarmKind::Other if alarm.topic() == Some(AlarmTopic::Watchdog) => fencing_may_fail(node),
+        AlarmKind::Other if alarm.topic == Some(AlarmTopic::Watchdog) => fencing_may_fail(node),
         AlarmKind::FenceMethod => fencing_may_fail(node),
         AlarmKind::CorosyncDiffers | AlarmKind::NoCarrier => {
             sentence!("{node} may lose contact with the cluster", node)

@@ -69,7 +69,7 @@ fn is_rejection(check: &CheckResult) -> bool {
 
 /// `node` has raised the alarm.
 fn choice(service: &ServiceStatus, node: &NodeName, alarm: &Alarm) -> FileChoice {
-    let proposed = match alarm.topic() {
+    let proposed = match alarm.topic.clone() {
         Some(AlarmTopic::Files { source }) => Some(source),
         _ => None,
     };

@@ -268,7 +268,7 @@ fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
         None => format!("{node}/{}", alarm.cause),
     };
     let problem = Problem::new(kind, &subject, alarm.cause.clone()).consequence(consequences::of_alarm(node, alarm));
-    let problem = problem.remedies(match (alarm.topic(), alarm.service.clone()) {
+    let problem = problem.remedies(match (alarm.topic.clone(), alarm.service.clone()) {
         (Some(AlarmTopic::FolderSpace { folder }), Some(service)) => Some(Remedy::GrowFolder { service, folder }),
         _ => None,
     });

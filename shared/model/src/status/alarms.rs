@@ -3,7 +3,6 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::legacy_texts;
 use crate::ids::{NodeName, ServiceName, Time};
 use crate::sentence;
 use crate::sentence::{Sentence, Value};
@@ -21,7 +20,6 @@ pub struct Alarm {
     /// The affected service, if the alarm concerns only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceName>,
-    /// Members before release 0.6.0 send none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic: Option<AlarmTopic>,
 }
@@ -147,17 +145,6 @@ impl Alarm {
     #[must_use]
     pub fn about(self, topic: AlarmTopic) -> Self {
         Self { topic: Some(topic), ..self }
-    }
-
-    /// Its topic, also if an earlier release has raised it.
-    pub fn topic(&self) -> Option<AlarmTopic> {
-        match self.kind {
-            _ if self.topic.is_some() => self.topic.clone(),
-            AlarmKind::FenceMethod => {
-                Some(AlarmTopic::FenceMethod { method: legacy_texts::doubted_method(&self.cause)? })
-            }
-            _ => legacy_texts::is_about_watchdog(&self.cause).then_some(AlarmTopic::Watchdog),
-        }
     }
 
     /// A remedy that ends with the command that repairs the fault. `advice` introduces it, and names the node to run it

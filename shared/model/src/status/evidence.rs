@@ -43,7 +43,7 @@ pub struct Hazard {
     /// That of its cause in the diagnosis.
     pub code: String,
     pub node: NodeName,
-    /// The unit or path that it is about, or else empty. Members before release 0.6.0 send none.
+    /// The unit or path that it is about, or else empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<String>,
     pub problem: Text,
@@ -151,7 +151,7 @@ impl NodeTrial {
 impl Hazard {
     pub fn check(&self) -> CheckResult {
         let Self { code, node, object, problem, advice } = self;
-        let object = object.clone().or_else(|| super::legacy_texts::object_of_hazard(problem)).unwrap_or_default();
+        let object = object.clone().unwrap_or_default();
         // An accepted risk is stored under this name.
         let subject = if object.is_empty() { format!("{code}/{node}") } else { format!("{code}/{node}/{object}") };
         CheckResult { subject, advice: Some(advice.clone()), ..CheckResult::new(CheckCode::named(code), node, problem) }

@@ -1,4 +1,4 @@
-//! Reads the English texts of earlier releases, whose members and stored rows lack the typed fields. No other code
+//! Reads the English texts of earlier releases, whose stored rows and results lack the typed fields. No other code
 //! reads our own texts. The wording here is that of those releases, and never changes.
 
 use super::fact_details::{Detection, Evidence, FactDetail, LossDetail};
@@ -99,27 +99,6 @@ pub fn failure_of_outcome(text: &str) -> Option<Failure> {
         output: output.to_owned(),
     };
     (failure.with_node().text() == text).then_some(failure)
-}
-
-/// The fence method that an alarm of the kind `fence-method` doubts.
-pub(super) fn doubted_method(cause: &Sentence) -> Option<String> {
-    cause.args.get("method").map(Value::to_string)
-}
-
-/// Whether an alarm says why a watchdog is not armed.
-pub(super) fn is_about_watchdog(cause: &Sentence) -> bool {
-    cause.text().contains("watchdog")
-}
-
-/// The unit or the path that a hazard is about.
-pub(super) fn object_of_hazard(problem: &Text) -> Option<String> {
-    let values = &problem.sentence()?.args;
-    values.get("unit").or(values.get("path")).map(Value::to_string)
-}
-
-/// Whether a node is excluded because its trial has failed.
-pub(crate) fn is_failed_trial(why: &Sentence) -> bool {
-    why.args.contains_key("fault")
 }
 
 #[cfg(test)]

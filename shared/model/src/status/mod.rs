@@ -171,7 +171,7 @@ impl NodeStatus {
     /// The alarm about one of its fence methods.
     pub fn fence_alarm(&self, method: &str) -> Option<&Alarm> {
         let topic = Some(AlarmTopic::FenceMethod { method: method.to_owned() });
-        self.alarms.iter().find(|alarm| alarm.topic() == topic)
+        self.alarms.iter().find(|alarm| alarm.topic == topic)
     }
 }
 

@@ -60,7 +60,6 @@ impl Survey {
     ) -> Result<std::result::Result<Self, Review>> {
         let mut projects = Vec::new();
         let mut findings = Vec::new();
-        let mut has_older_node = false;
         for (own, hosts) in read_all(cluster, wanted).await {
             let (source, found) = match hosts.source(&own) {
                 Ok(source) => source,
@@ -74,7 +73,6 @@ impl Survey {
             let facts = join_all(own.nodes.iter().map(|it| cluster.call(it, calls::INSPECT_APPLICATION, &needs))).await;
             let facts =
                 BTreeMap::from_iter(own.nodes.iter().cloned().zip(facts.into_iter().collect::<Result<Vec<_>>>()?));
-            has_older_node |= facts.values().any(|it| it.portable_networks.is_none());
             let (more, port) = applications::review_project(&own, conf, (source, found), &facts);
             for finding in more {
                 findings.extend((!findings.contains(&finding)).then_some(finding));
@@ -88,10 +86,9 @@ impl Survey {
         let (source, mut main, port) = projects.pop().ok_or_else(outdated)?;
         let port = if wanted.joins { wanted.query.port } else { port };
         let mut others = Vec::from_iter(projects.into_iter().map(|(_, found, _)| found));
-        if !has_older_node || !wanted.needed.is_empty() {
-            choose_needed(&mut main, &wanted.needed, !wanted.joins || port.is_some(), port);
-            others.iter_mut().for_each(|found| choose_needed(found, &wanted.needed, false, None));
-        }
+
+        choose_needed(&mut main, &wanted.needed, !wanted.joins || port.is_some(), port);
+        others.iter_mut().for_each(|found| choose_needed(found, &wanted.needed, false, None));
         findings.extend(applications::review_service(wanted, &Vec::from_iter(others.iter().chain([&main])), port));
         Ok(Ok(Self { source, main, others, port, findings }))
     }

@@ -4,7 +4,6 @@
 use calls::claims::Claim;
 use futures_util::future::join_all;
 use management::setup::witness::{self, ProbeWitness, WitnessCertificate};
-use management::wire::api::ProblemCode;
 use model::conf::Edit;
 use model::conf::types::Conf;
 use model::ids::NodeName;
@@ -68,11 +67,8 @@ impl Witness {
 
     async fn certificate(&self, ctx: &Context<'_>) -> Result<Text> {
         if self.host.is_none() {
-            return match ctx.call(calls::DELETE_WITNESS_CERTIFICATE, &()).await {
-                // An older ricci has no certificate.
-                Err(error) if error.code() != Some(ProblemCode::NotFound) => Err(error),
-                _ => Ok("certificate deleted".into()),
-            };
+            ctx.call(calls::DELETE_WITNESS_CERTIFICATE, &()).await?;
+            return Ok("certificate deleted".into());
         }
         let lost = || {
             Failure::refused(

@@ -1,8 +1,6 @@
 //! Decides whether a failure may be caused now, and predicts its effect.
 
-use calls::RicciError;
 use management::health::{Problem, ProblemKind};
-use management::wire::api::ProblemCode;
 use model::conf::types::{Conf, Node};
 use model::detection::forecast::{FencingTimes, ForecastContext, NodeFailure};
 use model::ids::{NodeName, ServiceName};
@@ -91,13 +89,7 @@ pub async fn predict(cluster: &dyn Cluster, target: &DrillTarget) -> Result<Dril
         return Err(unsolved(problem));
     }
     let status = view.require_live()?;
-    let prediction = match cluster.predict(&assumption(status, target)?).await {
-        // An older ricci does not know the failure of a service.
-        Err(Failure::Ricci(RicciError::Problem { node, problem })) if problem.code == ProblemCode::BadRequest => {
-            return Err(Failure::refused(RicciError::Older { node, what: "run drills" }.text()));
-        }
-        told => told?,
-    };
+    let prediction = cluster.predict(&assumption(status, target)?).await?;
     if let Some(refusal) = prediction.refused {
         return Err(Failure::refused(refusal.text));
     }

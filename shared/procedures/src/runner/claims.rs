@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use calls::claims::{Claim, Lease, LeaseAction, LeaseRequest};
 use futures_util::future::{Either, join_all, select};
-use management::wire::api::ProblemCode;
 use model::ids::NodeName;
 use model::placement::why::Assumption;
 use model::sentence;
@@ -32,7 +31,7 @@ pub(crate) const STEADY: Duration = Duration::from_secs(2);
 pub(crate) struct LeaseResponses {
     /// What its holder must wait for.
     pub(crate) ahead: Vec<Lease>,
-    /// The nodes that responded, also with an older ricci.
+    /// The nodes that responded.
     pub(crate) responding: usize,
 }
 
@@ -43,7 +42,6 @@ pub(crate) async fn ask(cluster: &dyn Cluster, action: LeaseAction, lease: &Leas
     for result in join_all(nodes.iter().map(|node| cluster.call(node, calls::CLAIM, &request))).await {
         match result {
             Ok(ahead) => answers.ahead.extend(ahead),
-            Err(error) if error.code() == Some(ProblemCode::NotFound) => {}
             Err(error) if error.is_about_the_node() => continue,
             Err(error) => return Err(error),
         }

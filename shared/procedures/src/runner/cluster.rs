@@ -49,7 +49,7 @@ pub trait Cluster: Sync {
     /// The events after a mark, oldest first.
     fn events(&self, after: i64) -> BoxFuture<'_, Result<Vec<Event>>>;
 
-    /// The leases of this program alone, like `calls::CLAIM`. They keep its tasks apart on nodes with an older ricci.
+    /// The leases of this program alone, like `calls::CLAIM`. They keep its tasks apart while no node responds.
     fn own_leases(&self, _request: &LeaseRequest) -> Vec<Lease> {
         Vec::new()
     }

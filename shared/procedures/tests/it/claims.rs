@@ -137,10 +137,8 @@ fn task_in_line_is_reviewed_again() {
 }
 
 #[test]
-fn repairs_work_without_quorum_and_everything_with_an_older_ricci() {
+fn repairs_work_without_quorum() {
     let fake = Fake::new(three());
-    fake.world().nodes.values_mut().for_each(|node| node.is_old = true);
-    assert!(fake.block_on(Job::new(&fake, "a", reboots(&["n1"])).run()).as_ref().is_some_and(is_done));
     ["n2", "n3"].into_iter().for_each(|node| take_down(&fake, node));
     let pair = Job::new(&fake, "b", clusters::join::PairNode { node: "n1".into(), others: Vec::new() });
     assert!(fake.block_on(pair.run()).as_ref().is_some_and(is_done));

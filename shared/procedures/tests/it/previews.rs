@@ -13,7 +13,7 @@ use procedures::clusters::leave::{DeleteNode, lost_copies};
 use procedures::clusters::network_work::NetworkWork;
 use procedures::clusters::witness::Witness;
 use procedures::storage::Storage;
-use procedures::{Plan, RunOutcome, templates};
+use procedures::{Plan, RunOutcome};
 use serde_json::{Value, json};
 
 use crate::administrator::{save, shop};

@@ -63,8 +63,6 @@ pub(crate) struct Node {
     pub(crate) is_outdated: bool,
     pub(crate) has_conf: bool,
     pub(crate) files: crate::service_files::Files,
-    /// Its ricci knows no claims.
-    pub(crate) is_old: bool,
     pub(crate) keepalived: Keepalived,
     pub(crate) record: Option<String>,
     pub(crate) secrets: BTreeMap<String, String>,
@@ -425,7 +423,7 @@ impl World {
             return Err(ProblemCode::ClusterNotRunning);
         }
         Ok(match () {
-            () if is(calls::CLAIM.spec) && !node.is_old => to_json(node.leases.handle(&body(exchange), now)),
+            () if is(calls::CLAIM.spec) => to_json(node.leases.handle(&body(exchange), now)),
             () if is(calls::NODE.spec) => {
                 let daemon = json!({ "installed": true, "running": runs, "enabled_at_boot": runs });
                 json!({

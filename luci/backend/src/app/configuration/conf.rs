@@ -136,7 +136,6 @@ impl ConfChange<'_> {
         if errors_of(&of_data).next().is_some() {
             return Err(AppError::Findings(of_data));
         }
-        app.check_releases(self.cluster, &new)?;
         if new.version <= current.stored.version {
             return Err(AppError::field(
                 "text",

@@ -78,7 +78,7 @@ impl App {
         Ok(GuestList { guests: Vec::new(), problem: Some(problem) })
     }
 
-    /// Leaves out the nodes that do not respond or run an earlier release.
+    /// Leaves out the nodes that do not respond.
     pub async fn fence_hardware(&self, cluster: &Cluster) -> Result<BTreeMap<NodeName, FenceHardware>, AppError> {
         let nodes = self.repo.nodes_of(cluster.id).await?;
         let answers = nodes.iter().map(|node| async move {

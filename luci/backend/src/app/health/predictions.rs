@@ -48,31 +48,13 @@ impl App {
         }
     }
 
-    /// Explains for each service whether it can run on a node, with the answers of a single member. Members with an
-    /// older version are queried once per service; unknown services are skipped.
+    /// Explains for each service whether it can run on a node, with the answers of a single member.
     pub async fn explain_node(
         &self,
         cluster: &Cluster,
         node: &NodeName,
-        services: &[ServiceName],
     ) -> Result<MemberResponse<Vec<Explanation>>, AppError> {
-        self.ask_members(cluster, |ricci| async move {
-            let mut unknown = match ricci.call(calls::NODE_WHY.of(node.as_str()), &()).await {
-                Err(error) if is_unknown(&error) => error,
-                told => return told,
-            };
-            let mut told = Vec::with_capacity(services.len());
-            for service in services {
-                match ricci.call(calls::WHY.of(service.as_str()), &()).await {
-                    Ok(explanation) => told.push(explanation),
-                    Err(error) if is_unknown(&error) => unknown = error,
-                    Err(error) => return Err(error),
-                }
-            }
-            // A member that knows none of the services is still joining.
-            if told.is_empty() && !services.is_empty() { Err(unknown) } else { Ok(told) }
-        })
-        .await
+        self.ask_members(cluster, |ricci| async move { ricci.call(calls::NODE_WHY.of(node.as_str()), &()).await }).await
     }
 
     /// Predicts the result of an assumption, if all agents and fence devices succeed.
@@ -82,19 +64,6 @@ impl App {
         assumption: &Assumption,
     ) -> Result<MemberResponse<Prediction>, AppError> {
         self.ask_members(cluster, |ricci| async move { ricci.call(calls::PREDICT, assumption).await }).await
-    }
-
-    /// Predicts the moves of a rebalance.
-    pub async fn predict_rebalance(&self, cluster: &Cluster) -> Result<MemberResponse<Prediction>, AppError> {
-        let is_unreadable = |error: &RicciError| {
-            error.problem().is_some_and(|it| it.code == management::wire::api::ProblemCode::BadRequest)
-        };
-        match self.predict(cluster, &Assumption::Rebalance).await {
-            Err(AppError::Ricci(error)) if is_unreadable(&error) => {
-                Err(AppError::Conflict("rebalancing needs a newer ricci; upgrade the nodes first".into()))
-            }
-            told => told,
-        }
     }
 
     /// Predicts the result of applying the user's draft now.

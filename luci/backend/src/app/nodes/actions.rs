@@ -105,7 +105,7 @@ impl App {
     /// Fails if a running task relies on this node staying up.
     pub(in crate::app) async fn check_no_task_needs(&self, node: &Node) -> Result<(), AppError> {
         let ricci = self.clients.paired(node)?;
-        // A node that does not answer, or has an older ricci, knows of no task.
+        // A node that does not answer knows of no task.
         let leases = tokio::time::timeout(ORDER_WAIT, ricci.call(calls::CLAIM, &held_leases(&node.name))).await;
         refuse_beside_task(&node.name, &leases.ok().and_then(Result::ok).unwrap_or_default())
     }

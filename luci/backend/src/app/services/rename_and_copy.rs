@@ -10,16 +10,12 @@ use model::conf::edit::{Attributes, Edit, ResourceSpec, ServiceSpec};
 use model::conf::secrets::masking::is_secret;
 use model::conf::services::placement::is_condition;
 use model::conf::services::{client_checks, databases};
-use model::conf::types::{Conf, Isolation, Resource};
+use model::conf::types::{Isolation, Resource};
 use model::ids::ServiceName;
 use model::sentence;
 
+use crate::app::AppError;
 use crate::app::resources::tree::identity;
-use crate::app::{App, AppError};
-use crate::repo::clusters::Cluster;
-
-/// Releases that treat a renamed service as a new one.
-const WITHOUT_RENAMES: [&str; 2] = ["0.1.", "0.2."];
 
 /// Attributes for the resources of a copy, by position in the tree: `0`, `0.1`.
 pub type CopyValues = BTreeMap<String, Attributes>;
@@ -184,24 +180,4 @@ fn is_label(spec: &ResourceSpec) -> bool {
     other.attributes.entry("name".to_owned()).or_default().push('x');
     let disks = |spec: &ResourceSpec| uses(spec).into_iter().filter(FootprintItem::is_for_one_node).collect::<Vec<_>>();
     mapping::kind(&spec.kind).is_some() && disks(spec) == disks(&other)
-}
-
-impl App {
-    /// Members of this release refuse a rename while an older one is among them, but older members alone would stop
-    /// the service and start it again.
-    pub(in crate::app) fn check_releases(&self, cluster: &Cluster, conf: &Conf) -> Result<(), AppError> {
-        if conf.services.iter().all(|service| service.instance.is_none()) {
-            return Ok(());
-        }
-        let snapshot = self.watchers.snapshot_or_unknown(cluster);
-        let is_old = |version: &str| WITHOUT_RENAMES.iter().any(|release| version.starts_with(release));
-        let mut reports = snapshot.nodes.iter().filter_map(|(node, seen)| Some((node, seen.report.as_ref()?)));
-        match reports.find(|(node, report)| conf.node(node).is_some() && is_old(&report.ricci_version)) {
-            None => Ok(()),
-            Some((node, _)) => {
-                let text = sentence!("renaming a service needs a newer ricci on {node}; upgrade the node first", node);
-                Err(AppError::Conflict(text.into()))
-            }
-        }
-    }
 }

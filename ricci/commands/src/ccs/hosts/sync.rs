@@ -114,24 +114,12 @@ impl Hosts<'_> {
             origin: format!("{} with ccs --sync", crate::operator()),
             active: source.active,
         };
-        let repaired: RepairResult = match to.call(calls::REPAIR_NODE, &repair) {
-            Err(error) if error.code() == Some(ProblemCode::NotFound) => return self.sync_older_node(source, to),
-            result => result.map_err(|error| to.fault(&error))?,
-        };
+        let repaired: RepairResult = to.fetch(calls::REPAIR_NODE, &repair)?;
         complain_of(&format!("{}: cluster.conf", to.host), &repaired.findings);
         if !repaired.backups.is_empty() {
             warn(format!("{} had other files; they are kept as {}", to.host, repaired.backups.join(", ")));
         }
         if repaired.restarting { wait_for_end(to, HostOperationKind::Start) } else { Ok(()) }
-    }
-
-    /// The ricci of earlier releases accepts only a newer version of the same cluster.
-    fn sync_older_node(&self, source: &SyncPayload<'_>, to: &NodeConnection) -> Result<(), CcsError> {
-        to.fetch(calls::PUT_COROSYNC_KEY, &source.key)?;
-        match host_conf(to)? {
-            Some(present) if present.digest == digest(source.text) => Ok(()),
-            _ => self.hand_over(to, source.text),
-        }
     }
 }
 

@@ -117,7 +117,7 @@ pub(super) fn still_rebooted(saved: &SavedTask) -> Vec<NodeName> {
     steps.filter(|step| reboots.contains(&step.name.as_str())).filter_map(|step| step.node.clone()).collect()
 }
 
-/// Before a node is stopped. An older ricci has no leases.
+/// Before a node is stopped.
 pub(in crate::ccs) fn warn_of_claims(host: &NodeConnection) {
     let leases = host.call(calls::CLAIM, &claims::inquiry()).unwrap_or_default();
     for Lease { title, origin, claim, .. } in leases {

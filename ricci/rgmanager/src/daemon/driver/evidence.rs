@@ -345,7 +345,6 @@ impl Driver {
         let abort = CancellationToken::new();
         let done = self.beside.clone();
         *running = Some((name.clone(), abort.clone()));
-        let accepted: Vec<_> = status.evidence.iter().flat_map(|it| &it.accepted).map(|it| it.key.clone()).collect();
         let files = self.files.watch.before_trial(&name);
         let watch = self.files.watch.clone();
         self.tasks.spawn(async move {
@@ -354,7 +353,6 @@ impl Driver {
                 outcome.add(failed_run.map(|text| TrialCheck::new(CheckCode::LastStart, text)));
                 let skipped = watch.not_checked(&name).into_iter().filter(|_| !is_owner);
                 outcome.add(skipped.map(|text| TrialCheck::skipped(CheckCode::Files, text)));
-                outcome.omit_for_older(&me, |check| accepted.contains(&check.key(&name)));
                 TrialReport { at, version, is_owner, outcome, served }
             });
             let news = match report {

@@ -25,16 +25,6 @@ pub(crate) struct TrialCheck {
     pub(super) is_certain: bool,
 }
 
-/// How members of d291225a rate what they find.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-enum Weight {
-    Certain,
-    Likely,
-    #[serde(other)]
-    Difference,
-}
-
 /// What the service uses on its owner.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -52,10 +42,7 @@ pub(crate) struct ServiceNeeds {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct TrialOutcome {
-    /// `None` from members of d291225a.
-    checks: Option<Vec<TrialCheck>>,
-    /// The same for those members.
-    findings: Vec<(Weight, Text)>,
+    checks: Vec<TrialCheck>,
     /// The node's own address in the network of the service.
     pub(crate) address: Option<IpAddr>,
     /// From the owner.
@@ -86,19 +73,6 @@ impl TrialCheck {
         self.state.is_problem()
             && matches!(self.code.row().severity, CheckSeverity::FailedUnlikeOwner | CheckSeverity::Differs)
     }
-
-    fn finding(&self) -> Option<(Weight, Text)> {
-        let weight = match self.state {
-            _ if self.is_compared() => Weight::Difference,
-            _ if self.is_certain => Weight::Certain,
-            CheckState::Failed => Weight::Likely,
-            _ if self.code == CheckCode::Whole => {
-                return Some((Weight::Likely, sentence!("not checked: {text}", text = self.text).into()));
-            }
-            _ => return None,
-        };
-        Some((weight, self.text.clone()))
-    }
 }
 
 pub(super) fn blocked(node: &NodeName, port: u16) -> TrialCheck {
@@ -110,7 +84,7 @@ pub(super) fn blocked(node: &NodeName, port: u16) -> TrialCheck {
 
 impl TrialOutcome {
     pub(crate) fn add(&mut self, found: impl IntoIterator<Item = TrialCheck>) {
-        let mut all: Vec<TrialCheck> = self.checks.take().into_iter().flatten().chain(found).collect();
+        let mut all: Vec<TrialCheck> = std::mem::take(&mut self.checks).into_iter().chain(found).collect();
         all.sort_by_key(|it| (it.state, !it.is_certain, it.is_compared(), it.code != CheckCode::Whole));
         let mut kept: Vec<TrialCheck> = Vec::new();
         let mut has_more: bool = false;
@@ -122,31 +96,24 @@ impl TrialOutcome {
         }
         let rest = TrialCheck::skipped(CheckCode::Other, sentence!("the rest, because there are too many results"));
         kept.extend((has_more && !kept.contains(&rest)).then_some(rest));
-        self.findings = kept.iter().filter_map(TrialCheck::finding).collect();
-        self.checks = Some(kept);
-    }
-
-    /// Members of d291225a cannot read the keys of single results, so they do not get those that are accepted.
-    pub(crate) fn omit_for_older(&mut self, node: &NodeName, is_accepted: impl Fn(CheckResult) -> bool) {
-        let open = self.checks.iter().flatten().filter(|it| !is_accepted(CheckResult::new(it.code, node, &it.text)));
-        self.findings = open.filter_map(TrialCheck::finding).collect();
+        self.checks = kept;
     }
 
     /// What has failed, whatever other nodes have found.
     pub(crate) fn failures(&self) -> Vec<Text> {
-        self.found()
-            .into_iter()
+        self.checks
+            .iter()
             .filter(|it| it.state == CheckState::Failed && !it.is_compared())
-            .map(|it| it.text)
+            .map(|it| it.text.clone())
             .collect()
     }
 
     pub(super) fn excuses(&self, text: &Text) -> bool {
-        self.checks.iter().flatten().any(|found| found.is_compared() && found.text == *text)
+        self.checks.iter().any(|found| found.is_compared() && found.text == *text)
     }
 
     pub(crate) fn may_have_problems(&self) -> bool {
-        self.checks.as_ref().is_none_or(|all| all.iter().any(|found| found.state.is_problem()))
+        self.checks.iter().any(TrialCheck::is_problem)
     }
 
     pub(crate) fn is_complete(&self) -> bool {
@@ -155,7 +122,7 @@ impl TrialOutcome {
 
     /// What an incomplete trial has not checked, and why.
     pub(crate) fn omission(&self) -> Option<&Text> {
-        self.checks.iter().flatten().find(|found| found.code == CheckCode::Whole).map(|found| &found.text)
+        self.checks.iter().find(|found| found.code == CheckCode::Whole).map(|found| &found.text)
     }
 
     /// For the owner's outcome: what a standby must check.
@@ -168,26 +135,10 @@ impl TrialOutcome {
         self.filtered.iter().filter(|(node, _)| node == standby).map(|(_, port)| *port).collect()
     }
 
-    fn found(&self) -> Vec<TrialCheck> {
-        let convert = |(weight, text): &(Weight, Text)| match weight {
-            Weight::Certain => TrialCheck::new(CheckCode::Installation, text),
-            Weight::Likely => TrialCheck::new(CheckCode::Other, text),
-            Weight::Difference => TrialCheck::new(CheckCode::Condition, text),
-        };
-        self.checks.clone().unwrap_or_else(|| self.findings.iter().map(convert).collect())
-    }
-
     /// The results of this node, the most serious first. `owner`: the outcome there, which may be this one.
     pub(crate) fn results(&self, node: &NodeName, owner: Option<&Self>) -> Vec<CheckResult> {
-        let mut all = self.found();
+        let mut all = self.checks.clone();
         let owner = owner.filter(|owner| owner.is_complete());
-        if self.checks.is_none() {
-            all.extend(owner.iter().flat_map(|owner| owner.blocked_ports(node)).map(|port| blocked(node, port)));
-            all.push(TrialCheck::skipped(
-                CheckCode::Other,
-                sentence!("anything that the older release on {node} cannot check", node),
-            ));
-        }
         if owner.is_none() {
             let text = sentence!(
                 "the ports and files that the service uses on the node where it runs, because that node has \
@@ -195,7 +146,7 @@ impl TrialOutcome {
             );
             all.push(TrialCheck::skipped(CheckCode::Input, text));
         }
-        let of_owner = owner.map(Self::found);
+        let of_owner = owner.map(|owner| &owner.checks);
         let compare = |found: TrialCheck| {
             let is_same = |other: &TrialCheck| other.is_compared() && other.text == found.text;
             let doubt = match (found.state, &of_owner) {
@@ -247,16 +198,5 @@ mod tests {
         ] {
             assert_eq!(states(&outcome(standby), &outcome(owner)), expected, "{standby:?} {owner:?}");
         }
-    }
-
-    #[test]
-    fn members_of_d291225a_read_and_write_findings() {
-        let old = serde_json::json!({ "findings": [["certain", { "text": "broken" }]] });
-        assert_eq!(serde_json::json!(outcome(Some(Configuration)))["findings"], old["findings"]);
-        assert_eq!(states(&serde_json::from_value(old).unwrap(), &outcome(None)), [Failed, NotChecked]);
-        let mut accepted = outcome(Some(Configuration));
-        accepted.add([TrialCheck::new(Requirement, "later")]);
-        accepted.omit_for_older(&"node2".into(), |check| check.code == Configuration);
-        assert_eq!(accepted.findings, [(Weight::Likely, "later".into())]);
     }
 }

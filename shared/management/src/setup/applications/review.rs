@@ -308,7 +308,7 @@ fn of_surroundings(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Fi
 fn of_networks(hosts: &BTreeMap<NodeName, HostFacts>, source: &NodeName) -> Vec<Finding> {
     let portable = hosts.get(source).and_then(|facts| facts.portable_networks.as_deref()).unwrap_or_default();
     let missing = hosts.iter().flat_map(|(node, facts)| {
-        let stays_missing = move |name: &&String| facts.portable_networks.is_none() || !portable.contains(name);
+        let stays_missing = move |name: &&String| !portable.contains(name);
         facts.missing_networks.iter().filter(stays_missing).map(move |name| {
             error(
                 sentence!("{node} does not have the Docker network {name}", node, name),
@@ -544,15 +544,6 @@ fn of_host(
     if !facts.is_attached && !wanted.address.is_empty() {
         let text = sentence!("{address} is not in any network that is connected to {nodes}", address, nodes = node);
         findings.push(warning(text, sentence!("Enter a free address in the network of the nodes.")));
-    }
-    let Application { skip, jobs, .. } = &found.application;
-    if facts.portable_networks.is_none() && !(skip.is_empty() && jobs.is_empty()) {
-        let text = sentence!(
-            "{node} has an older ricci release, which would start all Compose services, including those that \
-                 are not running now",
-            node
-        );
-        findings.push(error(text, sentence!("Start or update ricci on {node}, then try again.", node)));
     }
     if is_source {
         return findings;

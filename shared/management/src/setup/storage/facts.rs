@@ -56,16 +56,12 @@ pub struct NodeStorage {
     /// Names of volume groups that LVM ignores, because their disks are not in its devices file.
     #[serde(default)]
     pub unlisted_groups: Vec<String>,
-    /// The node's release cannot run a service on every node. Such a release does not send this field.
-    #[serde(default = "is_older_release")]
+    /// Always `false`. Release 0.6.0 treats a node that omits it as too old for GFS2.
+    #[serde(default)]
     pub lacks_copies: bool,
     /// `None` from a ricci that does not support SBD.
     #[serde(default)]
     pub sbd: Option<NodeSbd>,
-}
-
-fn is_older_release() -> bool {
-    true
 }
 
 /// The state of dlm and lvmlockd on a node.

@@ -214,17 +214,6 @@ fn gfs2_needs_lock_managers_and_ext4_a_service() {
 }
 
 #[test]
-fn gfs2_for_all_nodes_is_refused_before_mkfs_while_one_runs_an_older_release() {
-    let mut nodes = nodes();
-    let mut reply = serde_json::to_value(storage("node2")).unwrap();
-    reply.as_object_mut().unwrap().remove("lacks_copies");
-    *of(&mut nodes, 1) = serde_json::from_value(reply).unwrap();
-    let expected = "node2 runs an older release, which cannot mount a new GFS2 volume on all nodes";
-    assert_eq!(texts(&gfs2(None), &nodes), [expected]);
-    assert_eq!(texts(&gfs2(Some("web")), &nodes), Vec::<String>::new());
-}
-
-#[test]
 fn gfs2_is_mounted_on_every_node_or_by_a_service() {
     for (service, expected) in [(None, [true]), (Some("web"), [false])] {
         let mut document = conf::load(CONF).document;

@@ -40,8 +40,6 @@ pub(super) fn check_new(plan: &Plan, known: &StorageByNode<'_>, conf: &Conf) -> 
     if *file_system == FileSystem::Gfs2 {
         findings.extend(check_cluster_name(&conf.name));
         findings.extend(check_links(conf));
-        let older = known.iter().filter(|(_, storage)| storage.lacks_copies && service.is_none());
-        findings.extend(older.map(|(node, _)| lacks_copies(node)));
     } else if service.is_none() {
         findings.push(error(
             None,
@@ -89,17 +87,6 @@ fn check_size(id: &str, wanted_mb: Option<u64>, known: &StorageByNode<'_>) -> Op
         let remedy = sentence!("Enter a smaller size, or leave the size empty to use the whole disk.");
         error(None, sentence!("The size of the disk {id} is {size}", id, size), remedy)
     })
-}
-
-fn lacks_copies(node: &NodeName) -> Finding {
-    error(
-        Some(node),
-        sentence!("{node} runs an older release, which cannot mount a new GFS2 volume on all nodes", node),
-        sentence!(
-            "Upgrade {node} first, or assign the volume to one service instead of mounting it on all nodes.",
-            node
-        ),
-    )
 }
 
 fn check_cluster_name(name: &str) -> Option<Finding> {
