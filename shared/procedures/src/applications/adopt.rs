@@ -279,10 +279,7 @@ impl AddApplication {
         let mut projects = self.projects();
         check_edits(&text, &self.edits(&text)?)?;
         projects.reverse();
-        // An older ricci copies everything after the stop.
-        if guard::folder_data(ctx, ctx.node()?, &self.application.project).await?.is_some() {
-            run_each(ctx, &projects, &|application| ApplicationStep::Prefill { application }).await?;
-        }
+        run_each(ctx, &projects, &|application| ApplicationStep::Prefill { application }).await?;
         if let Some(layout) = &self.layout {
             crate::folders::fill_first(ctx, layout.name()).await?;
         }
@@ -312,9 +309,7 @@ impl AddApplication {
                 return Ok(false);
             }
         }
-        if let Some(layout) = &self.layout
-            && (state == Progress::Saving || guard::folder_data(ctx, ctx.node()?, layout.name()).await?.is_some())
-        {
+        if let Some(layout) = &self.layout {
             guard::require_unserved(ctx, layout.name()).await?;
         }
         for application in self.projects() {

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::leave::owner;
 use super::run_each;
-use super::store::{Search, is_supported, question, unsupported};
+use super::store::{Search, question};
 use crate::databases::add::require_in_service;
 use crate::folders;
 use crate::runner::cluster::{self, Cluster, model};
@@ -79,9 +79,6 @@ impl MoveVolumes {
         }
         let nodes = nodes_of(&conf, std::slice::from_ref(service));
         require_in_service(cluster, &nodes).await?;
-        if !is_supported(cluster).await {
-            return Err(unsupported());
-        }
         let stopped = || {
             Failure::refused(sentence!("the volumes can be moved only while {name} is running and not frozen", name))
         };
@@ -181,7 +178,6 @@ impl Procedure for MoveVolumes {
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         match (step, self.is_saved(ctx.cluster).await?) {
             (Step::Start, false) => Err(outdated()),
-            (Step::Move, false) if !is_supported(ctx.cluster).await => Err(unsupported()),
             _ => Ok(()),
         }
     }

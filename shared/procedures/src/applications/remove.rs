@@ -236,7 +236,6 @@ impl RemoveApplication {
         }
         let service = &self.service;
         let node = ctx.node()?;
-        guard::folder_data(ctx, node, self.copy_name()).await?.ok_or_else(|| guard::too_old(node))?;
         if let Some(leaving) = &self.leaving {
             return leaving.save(ctx, self.addresses.clone()).await;
         }

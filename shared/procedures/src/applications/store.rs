@@ -13,18 +13,6 @@ use model::sentence::Sentence;
 
 use crate::runner::cluster::Cluster;
 use crate::runner::failure::{Failure, Result};
-use crate::runner::guard::too_old;
-
-pub(super) async fn is_supported(cluster: &dyn Cluster) -> bool {
-    cluster.view().await.live().is_some_and(|status| status.has_state())
-}
-
-pub(super) fn unsupported() -> Failure {
-    Failure::refused(sentence!(
-        "a node runs an older release, which cannot keep Docker volumes in a separate directory (store=); \
-             upgrade all nodes, and reload rgmanager on each"
-    ))
-}
 
 pub(super) fn question(directory: &str) -> Sentence {
     sentence!(
@@ -54,8 +42,8 @@ impl Search<'_> {
         };
         let asked = self.nodes.iter().map(|node| self.cluster.call(node, calls::INSPECT_APPLICATION, &needs));
         let mut is_beside_everywhere = true;
-        for (node, facts) in self.nodes.iter().zip(join_all(asked).await) {
-            let StoreFacts { is_beside, overlaps } = facts?.store.ok_or_else(|| too_old(node))?;
+        for facts in join_all(asked).await {
+            let StoreFacts { is_beside, overlaps } = facts?.store.unwrap_or_default();
             if overlaps {
                 return Err(Failure::refused(store::overlap_text()));
             }
@@ -108,11 +96,9 @@ pub(super) async fn choose(
 ) -> Result<(Option<String>, Option<Finding>)> {
     let search = Search { cluster, nodes: &wanted.nodes, application };
     let name = &wanted.name;
-    let is_supported = is_supported(cluster).await;
     let is_inside = *earlier_data == Some(application.data_folder());
     let store = match wanted.store.as_deref() {
         Some(NO_STORE) => wanted.store.clone(),
-        Some(_) if !is_supported => return Err(unsupported()),
         Some(_) if wanted.data != DataSharing::Shared => {
             return Err(Failure::refused(sentence!(
                 "a separate directory for Docker volumes (store=) can be used only if the Compose project is \
@@ -120,7 +106,7 @@ pub(super) async fn choose(
             )));
         }
         Some(given) => Some(given.to_owned()),
-        None if !is_supported || is_inside => None,
+        None if is_inside => None,
         None => search.by_default(wanted, conf).await?,
     };
     let placed = Application { store, ..application.clone() };
@@ -134,12 +120,9 @@ pub(super) async fn choose(
             path
         )));
     }
-    let remedy = match is_supported && !is_inside && wanted.data == DataSharing::Shared {
+    let remedy = match !is_inside && wanted.data == DataSharing::Shared {
         true => question(&application.directory),
-        false => sentence!(
-            "After you have upgraded all nodes to this release, move the volumes with: ccs --movevolumes {name}",
-            name
-        ),
+        false => sentence!("Afterwards, move the volumes with: ccs --movevolumes {name}", name),
     };
     let is_exposed = placed.store.is_none() && !project.kept().is_empty();
     Ok((placed.store, is_exposed.then(|| warning(store::exposed_text(application), remedy))))

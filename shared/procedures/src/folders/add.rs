@@ -244,7 +244,7 @@ impl Procedure for AddFolder {
         let folder = self.folder();
         // The service may have used the folder, and have been deleted and added again without it.
         if folder.kept.is_none() && !self.is_saved(&ctx.cluster.conf().await?)? {
-            let data = guard::folder_data(ctx, ctx.node()?, &folder.name).await.ok().flatten();
+            let data = guard::folder_data(ctx, ctx.node()?, &folder.name).await.ok();
             if data.is_some_and(|data| data.contents.state == folders::DataState::Served) {
                 return Err(Failure::refused(state_text::has_served(&folder.name)));
             }

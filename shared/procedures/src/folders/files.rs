@@ -13,7 +13,7 @@ use super::run;
 use crate::runner::cluster::BoxFuture;
 use crate::runner::context::{Context, LOOK_EVERY};
 use crate::runner::failure::{Failure, Result};
-use crate::runner::guard::{self, folder_data};
+use crate::runner::guard::folder_data;
 
 /// Shows how far the copy with this name is while `work` runs. Ends early if the task is canceled.
 pub(crate) async fn with_progress<T>(
@@ -25,7 +25,7 @@ pub(crate) async fn with_progress<T>(
         let mut shown = None;
         loop {
             ctx.wait(LOOK_EVERY, None).await?;
-            let progress = folder_data(ctx, ctx.node()?, name).await.ok().flatten().and_then(|data| data.progress);
+            let progress = folder_data(ctx, ctx.node()?, name).await.ok().and_then(|data| data.progress);
             let sizes = progress.map(|progress| (size_text(progress.done_bytes), size_text(progress.total_bytes)));
             if let Some((done, size)) = sizes.as_ref().filter(|_| sizes != shown) {
                 ctx.say(sentence!("{done} of {size} copied", done, size)).await?;
@@ -39,12 +39,8 @@ pub(crate) async fn with_progress<T>(
     }
 }
 
-/// An older ricci copies everything in the last pass.
 async fn first_pass(ctx: &Context<'_>, name: &str, step: FolderStep) -> Result<()> {
-    if folder_data(ctx, ctx.node()?, name).await?.is_some() {
-        with_progress(ctx, name, run(ctx, step)).await?;
-    }
-    Ok(())
+    with_progress(ctx, name, run(ctx, step)).await.map(drop)
 }
 
 pub(crate) async fn fill_first(ctx: &Context<'_>, name: &str) -> Result<()> {
@@ -60,17 +56,11 @@ pub(crate) async fn unpack_first(ctx: &Context<'_>, name: &str) -> Result<()> {
 }
 
 pub(crate) async fn unpack_last(ctx: &Context<'_>, name: &str, in_place: bool) -> Result<Text> {
-    let done = with_progress(ctx, name, run(ctx, FolderStep::Unpack { name: name.to_owned(), in_place })).await?;
-    // Release 0.4.0 also says this of a damaged file system.
-    if done.as_str() == "the folder has no files" && folder_data(ctx, ctx.node()?, name).await?.is_none() {
-        return Err(guard::too_old(ctx.node()?));
-    }
-    Ok(done)
+    with_progress(ctx, name, run(ctx, FolderStep::Unpack { name: name.to_owned(), in_place })).await
 }
 
 /// Ends a copy that may still be running.
 pub(crate) async fn abort(ctx: &Context<'_>, node: &NodeName, name: &str) -> Result<()> {
-    folder_data(ctx, node, name).await?.ok_or_else(|| guard::too_old(node))?;
     ctx.cluster.call(node, calls::FOLDER_STEP, &FolderStep::Abort { name: name.to_owned() }).await.map(drop)
 }
 
@@ -86,9 +76,10 @@ fn is_behind(own: &Contents, drbd: &Resource, kept: &Contents) -> bool {
 
 /// Frees the space after `guard::require_copied`. The keeper comes last, because it has the evidence.
 pub(crate) async fn destroy(ctx: &Context<'_>, name: &str, keeper: &NodeName) -> Result<Text> {
-    let own = folder_data(ctx, ctx.node()?, name).await?.map(|data| data.contents);
-    let given_up = own.filter(|own| own.state.has_files());
-    if let (Some(own), Some(kept)) = (&given_up, folder_data(ctx, keeper, name).await?) {
+    let own = folder_data(ctx, ctx.node()?, name).await?.contents;
+    let given_up = Some(own).filter(|own| own.state.has_files());
+    let kept = folder_data(ctx, keeper, name).await?;
+    if let Some(own) = &given_up {
         let is_covered = *own == kept.contents
             || ctx.call(calls::STORAGE, &()).await?.drbd(name).is_some_and(|drbd| is_behind(own, drbd, &kept.contents));
         if kept.copied_to.is_none() {

@@ -162,7 +162,7 @@ impl Procedure for RemoveFolder {
             (Step::Start, Some(service)) => super::resume(ctx, service).await,
             (Step::Start, None) => Err(Failure::refused("this task has no such step")),
             (Step::Destroy, _) if self.discards => {
-                let given_up = guard::folder_data(ctx, ctx.node()?, &self.name).await?.map(|data| data.contents);
+                let given_up = Some(guard::folder_data(ctx, ctx.node()?, &self.name).await?.contents);
                 super::run(ctx, FolderStep::Destroy { name: self.name.clone(), given_up }).await
             }
             (Step::Destroy, _) => super::destroy(ctx, &self.name, self.keeper()?).await,

@@ -454,5 +454,6 @@ pub(super) fn of_addresses(before: &str, after: &str) -> Vec<Finding> {
     let unusable = |text: &str| model::conf::load(text).findings.into_iter().filter(|it| it.rule == "address-unusable");
     let known = Vec::from_iter(unusable(before).map(|it| it.text));
     let new = unusable(after).filter(|it| !known.contains(&it.text));
-    new.map(|it| Finding { node: None, severity: Severity::Warning, text: it.text, remedy: it.hint, loss: None }).collect()
+    new.map(|it| Finding { node: None, severity: Severity::Warning, text: it.text, remedy: it.hint, loss: None })
+        .collect()
 }

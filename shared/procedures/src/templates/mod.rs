@@ -236,14 +236,12 @@ impl Creation {
         let ctx = &Context { step, ..*ctx };
         let query = FolderQuery { name: String::new(), mountpoint: Some(directory.clone()) };
         let node = ctx.node()?;
-        match guard::inspect(ctx, node, &query).await? {
-            None => return guard::require_review(ctx, node),
-            Some(data) if !data.has_newer_files => return Ok(()),
-            Some(_) => {}
+        if !guard::inspect(ctx, node, &query).await?.has_newer_files {
+            return Ok(());
         }
         self.require_free_target(ctx).await?;
         self.prepare(ctx, servers::Step::Data).await?;
-        if guard::inspect(ctx, node, &query).await?.is_some_and(|data| !data.has_newer_files) {
+        if !guard::inspect(ctx, node, &query).await?.has_newer_files {
             return Ok(());
         }
         Err(Failure::refused(sentence!(

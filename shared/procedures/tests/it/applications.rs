@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 use crate::administrator::shop;
 use crate::data::DIRECTORY;
 use crate::fake::{Fake, Fault, Job};
-use crate::faults::{carry_through, keeps_the_data, withstands};
-use crate::folders::{accepted, after, by_hand, is_on_folder, of_0_4_0};
+use crate::faults::{carry_through, withstands};
+use crate::folders::{accepted, after, by_hand, is_on_folder};
 use crate::sample::sample;
 use crate::world::World;
 
@@ -53,7 +53,14 @@ pub(crate) fn resources(world: &World, service: &Service) -> Vec<Value> {
 }
 
 fn adopt(fake: &Fake) -> Plan {
-    let entries = json!({ "name": "shop", "directory": DIRECTORY, "address": "10.0.0.80", "size": "1G" });
+    adopt_with(fake, None)
+}
+
+fn adopt_with(fake: &Fake, store: Option<&str>) -> Plan {
+    let mut entries = json!({ "name": "shop", "directory": DIRECTORY, "address": "10.0.0.80", "size": "1G" });
+    if let Some(store) = store {
+        entries["store"] = store.into();
+    }
     accepted(fake.get(AddApplication::plan(fake, &serde_json::from_value(entries).expect("entries"))))
 }
 
@@ -71,25 +78,19 @@ pub(crate) fn application_is_adopted() {
 }
 
 #[test]
-fn adoption_keeps_the_data_on_nodes_of_release_0_4_0() {
-    keeps_the_data(|| of_0_4_0(by_hand()), &adopt(&Fake::new(of_0_4_0(by_hand()))));
-}
-
-#[test]
 pub(crate) fn application_is_updated() {
     withstands(adopted, update, |world| is_on_folder(world) && world.text.contains(NEW_IMAGE));
 }
 
 #[test]
 pub(crate) fn volumes_are_moved() {
-    let upgraded = || {
-        let mut world = after(of_0_4_0(by_hand()), adopt);
-        world.data.is_old = false;
-        assert!(!world.text.contains(STORE), "older members got a store");
+    let without_store = || {
+        let world = after(by_hand(), |fake| adopt_with(fake, Some("none")));
+        assert!(!world.text.contains(STORE), "it has a store already");
         world
     };
     let plan = |fake: &Fake| accepted(fake.get(MoveVolumes::plan(fake, &shop(), "")));
-    withstands(upgraded, plan, |world| is_on_folder(world) && world.text.contains(STORE));
+    withstands(without_store, plan, |world| is_on_folder(world) && world.text.contains(STORE));
 }
 
 #[test]

@@ -16,7 +16,7 @@ type Files = BTreeSet<usize>;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ServiceData {
-    /// The nodes have release 0.4.0.
+    /// The nodes run the previous release.
     pub(crate) is_old: bool,
     /// `shop` runs on `n1` without the cluster.
     pub(crate) runs_by_hand: bool,
@@ -69,9 +69,7 @@ impl ServiceData {
         let mounted_on = owner.filter(|_| has_folder).cloned();
         if let Some(node) = mounted_on.as_ref().filter(|_| mounted_on != self.mounted_on) {
             self.mount(DataState::Served);
-            if !self.is_old {
-                self.beside.extend(self.plain.remove(node));
-            }
+            self.beside.extend(self.plain.remove(node));
         }
         self.mounted_on = mounted_on;
         // The cluster takes over a server that runs.
@@ -83,14 +81,14 @@ impl ServiceData {
         self.writes.insert(self.writes.len());
     }
 
-    pub(crate) fn report(&self, node: &NodeName) -> Option<FolderData> {
+    pub(crate) fn report(&self, node: &NodeName) -> FolderData {
         let contents =
             if self.copies.contains_key(node) { self.contents.clone() } else { Contents::of(DataState::Missing) };
         let has_copy = contents.state == DataState::Copied && self.copied_on.as_ref() == Some(node);
         let has_newer_files =
             self.filled_with.as_ref().zip(self.plain.get(node)).is_some_and(|(then, now)| then != now);
         let copied_to = has_copy.then(|| DIRECTORY.to_owned());
-        (!self.is_old).then_some(FolderData { contents, copied_to, has_newer_files, progress: None })
+        FolderData { contents, copied_to, has_newer_files, progress: None }
     }
 
     pub(crate) fn facts(&self, node: &NodeName) -> FolderFacts {
@@ -105,7 +103,7 @@ impl ServiceData {
             free_bytes: 90 << 30,
             file_room_bytes: Some(90 << 30),
             backing: self.copies.get(node).map(backing),
-            data: self.report(node),
+            data: Some(self.report(node)),
             ..FolderFacts::default()
         }
     }
@@ -133,11 +131,6 @@ impl ServiceData {
 
     pub(crate) fn step(&mut self, node: &NodeName, step: FolderStep) -> Result<&'static str, ProblemCode> {
         match step {
-            FolderStep::PrepareFill { .. } | FolderStep::PrepareUnpack { .. } | FolderStep::Abort { .. }
-                if self.is_old =>
-            {
-                return Err(ProblemCode::BadRequest);
-            }
             FolderStep::Create { size_mb, .. } | FolderStep::Enlarge { size_mb, .. } => {
                 if self.copies.is_empty() {
                     self.contents = Contents::of(DataState::Blank);
@@ -151,7 +144,7 @@ impl ServiceData {
             FolderStep::PrepareFill { .. } => self.fill(node, DataState::Partial),
             FolderStep::Fill { .. } => self.fill(node, DataState::Filled),
             FolderStep::Unpack { .. } if self.contents.state == DataState::Unreadable => {
-                return Ok("the folder has no files");
+                return Err(ProblemCode::Refused);
             }
             FolderStep::Unpack { in_place, .. } => {
                 let copy = self.folder.clone();

@@ -63,7 +63,7 @@ pub(crate) fn carry_through(fake: &Fake, job: &Job<'_>) -> bool {
 }
 
 /// Where there are files, every habit follows each state that a fault can leave. Elsewhere the habits take turns.
-pub(crate) fn keeps_the_data(world: fn() -> World, plan: &Plan) {
+fn keeps_the_data(world: fn() -> World, plan: &Plan) {
     let first = world();
     let world = || first.clone();
     let clean = Fake::new(world());

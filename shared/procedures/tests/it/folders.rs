@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::administrator::{Action, save, shop};
 use crate::data::DIRECTORY;
 use crate::fake::{Fake, Fault, Job};
-use crate::faults::{carry_through, keeps_the_data, owner, withstands};
+use crate::faults::{carry_through, owner, withstands};
 use crate::world::{World, conf};
 
 pub(crate) fn accepted((review, plan): (Review, Option<impl Into<Plan>>)) -> Plan {
@@ -30,11 +30,6 @@ pub(crate) fn after(world: World, plan: fn(&Fake) -> Plan) -> World {
 pub(crate) fn by_hand() -> World {
     let mut world = World::new(conf(2, ""));
     world.data.runs_by_hand = true;
-    world
-}
-
-pub(crate) fn of_0_4_0(mut world: World) -> World {
-    world.data.is_old = true;
     world
 }
 
@@ -114,12 +109,6 @@ fn template_puts_the_newest_data_into_its_folder() {
 }
 
 #[test]
-fn nodes_of_release_0_4_0_keep_the_data() {
-    keeps_the_data(|| of_0_4_0(plain()), &add(&Fake::new(of_0_4_0(plain()))));
-    keeps_the_data(|| of_0_4_0(replicated()), &remove(&Fake::new(of_0_4_0(replicated()))));
-}
-
-#[test]
 fn failed_removal_frees_nothing_after_the_service_was_deleted() {
     let fake = Fake::new(replicated());
     fake.world().carry_out(Command::Disable { service: shop() });
@@ -139,12 +128,7 @@ fn damaged_folder_is_deleted_only_with_its_typed_name() {
     assert!(plan.is_none() && review.findings[0].remedy.contains("e2fsck"), "{review:?}");
     assert!(fake.block_on(RemoveFolder::discard(&fake, "shop", "shoe")).expect("no kill").is_err());
 
-    let old = Fake::new(of_0_4_0(fake.into_world()));
-    assert!(failure(&old, &Job::new(&old, "task", remove(&old))).contains("too old"));
-    assert_eq!(old.world().data.copies.len(), 2);
-
-    old.world().data.is_old = false;
-    let world = after(old.into_world(), |fake| accepted(fake.get(RemoveFolder::discard(fake, "shop", "shop"))));
+    let world = after(fake.into_world(), |fake| accepted(fake.get(RemoveFolder::discard(fake, "shop", "shop"))));
     assert!(world.data.copies.is_empty());
 }
 

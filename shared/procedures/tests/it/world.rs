@@ -266,7 +266,7 @@ impl World {
                 "cluster": "alpha", "at": self.now, "local": 1, "phase": "member", "locked": false,
                 "conf": { "version": self.conf.version, "digest": digest(&self.text) },
                 "quorum": { "quorate": 2 * online > self.conf.nodes.len() }, "waits_for_fencing_of": [],
-                "protocol": (!self.data.is_old).then_some(model::feature::PROTOCOL),
+                "protocol": if self.data.is_old { model::feature::OLDEST_PROTOCOL } else { model::feature::PROTOCOL },
                 "nodes": Vec::from_iter(nodes), "services": Vec::from_iter(services),
             });
             self.status = Some(Arc::new(serde_json::from_value(status).expect("a status")));
@@ -461,7 +461,7 @@ impl World {
             }
             () if is(calls::INSPECT_STORAGE.spec) => json!({ "sector_bytes": 512, "clock_ms": now }),
             () if is(calls::INSPECT_FOLDER.spec) => to_json(self.data.facts(name)),
-            () if is(calls::FOLDER_DATA.spec) => to_json(self.data.report(name).ok_or(ProblemCode::NotFound)?),
+            () if is(calls::FOLDER_DATA.spec) => to_json(self.data.report(name)),
             () if is(calls::READ_PROJECT.spec) => to_json(applications::project(name)),
             () if is(calls::INSPECT_APPLICATION.spec) => json!({ "is_attached": true, "store": {} }),
             () if is(calls::INSPECT_SERVER.spec) => to_json(server()),
