@@ -125,8 +125,7 @@ mod tests {
     fn only_the_named_release_is_built() {
         let table = Table { with_releases: vec!["release".into()], ..Table::default() };
         let needs = |name| HostTest::named(name).needs(&table).split_off(1);
-        assert_eq!(needs("release_0_4_0"), [SharedSetup::Release("535cb9a9")]);
-        assert_eq!(needs("release_d291225a"), [SharedSetup::Release("d291225a")]);
+        assert_eq!(needs("release_53b4085d"), [SharedSetup::Release("53b4085d")]);
         assert_eq!(needs("releases"), []);
         assert_eq!(needs("split"), []);
     }

@@ -10,34 +10,25 @@ use crate::packaging::build::{Profile, dist_unlocked};
 use crate::packaging::deb;
 use crate::run;
 
-/// The version as the names of tests spell it, and the commit.
-const RELEASES: [(&str, &str); 6] = [
-    ("0_1_0", "0862cde"),
-    ("0_2_0", "7efc9eb8"),
-    ("0_3_0", "0402d2d9"),
-    ("0_4_0", "535cb9a9"),
-    ("d291225a", "d291225a"),
-    ("53b4085d", "53b4085d"),
-];
+/// The release that this one works with.
+pub(crate) const PREVIOUS: &str = "62508c84";
 
-pub(crate) const PREVIOUS: &str = RELEASES[RELEASES.len() - 1].1;
-
-/// Of these, the package for nodes is built as well.
-const PACKAGED: [&str; 4] = [RELEASES[2].1, RELEASES[3].1, RELEASES[4].1, RELEASES[5].1];
+/// The first one is unsupported, and a test shows that it is refused.
+const RELEASES: [&str; 2] = ["53b4085d", PREVIOUS];
 
 /// Leaves `rgmanager` and `ricci.deb` in `target/releases/COMMIT`, unless they are there already.
 pub(crate) fn build() -> Result<()> {
-    RELEASES.into_iter().try_for_each(|(_, commit)| build_release(commit))
+    RELEASES.into_iter().try_for_each(build_release)
 }
 
 /// The commits of the releases that the name of a test mentions.
 pub(crate) fn needed_by(test: &str) -> impl Iterator<Item = &'static str> {
-    RELEASES.into_iter().filter(move |(version, _)| test.contains(version)).map(|(_, commit)| commit)
+    RELEASES.into_iter().filter(move |commit| test.contains(commit))
 }
 
 pub(crate) fn is_built(commit: &str) -> bool {
     let folder = run::target().join("releases").join(commit);
-    folder.join("rgmanager").exists() && (!PACKAGED.contains(&commit) || folder.join("ricci.deb").exists())
+    folder.join("rgmanager").exists() && folder.join("ricci.deb").exists()
 }
 
 pub(crate) fn build_release(commit: &str) -> Result<()> {
@@ -45,22 +36,22 @@ pub(crate) fn build_release(commit: &str) -> Result<()> {
         return Ok(());
     }
     let folder = std::path::absolute(run::target())?.join("releases").join(commit);
-    let is_packaged = PACKAGED.contains(&commit);
     let source = export(commit, &folder)?;
     let mut cargo = Command::new(run::cargo_path());
-    cargo.args(["build", "--workspace", "--bin", "rgmanager"]);
-    cargo.args(is_packaged.then_some(["--bin=ricci", "--bin=cluster-commands", "--bin=xtask"]).into_iter().flatten());
+    cargo.args(["build", "--workspace", "--bin=rgmanager", "--bin=ricci", "--bin=cluster-commands", "--bin=xtask"]);
     compile(&mut cargo, &source).with_context(|| format!("cannot build rgmanager of {commit}"))?;
-    if is_packaged {
-        pack(&source.join("target"), &folder.join("ricci.deb"))?;
-    }
+    pack(&source.join("target"), &folder.join("ricci.deb"))?;
     fs::rename(source.join("target/debug/rgmanager"), folder.join("rgmanager"))?;
     Ok(fs::remove_dir_all(source)?)
 }
 
 /// Returns the package `ricci` of a release, and builds it if it is missing.
 pub(crate) fn package(commit: &str, profile: Profile) -> Result<PathBuf> {
-    ensure!(PACKAGED.contains(&commit), "{commit} is not a release with a package; use one of {}", PACKAGED.join(", "));
+    ensure!(
+        RELEASES.contains(&commit),
+        "{commit} is not a release that can be built; use one of {}",
+        RELEASES.join(", ")
+    );
     let folder = std::path::absolute(run::target())?.join("releases").join(commit);
     if profile == Profile::Dev {
         return build_release(commit).map(|()| folder.join("ricci.deb"));

@@ -252,9 +252,9 @@ fn template_copies_while_its_server_runs_and_again_after_later_writes() -> Resul
     Ok(())
 }
 
-/// The service runs on plain files, with the daemons of release 0.4.0. `story` gets the `ccs` of that release.
+/// The service runs on plain files, with the daemons of the previous release. `story` gets the `ccs` of that release.
 fn on_release(story: impl FnOnce(&LoopFolder, &str) -> Result<()>) -> Result<()> {
-    let unpacked = unpack_release("535cb9a9")?;
+    let unpacked = unpack_release("62508c84")?;
     let folder = LoopFolder::boot(Some(unpacked.path()))?;
     folder.hosts().sh(1, START)?;
     story(&folder, &CCS.replace("ccs", &format!("{RELEASED}/ccs")))
@@ -268,46 +268,11 @@ fn upgrade(folder: &LoopFolder) -> Result<()> {
 }
 
 #[test]
-fn folder_of_release_0_4_0_is_moved_and_its_failed_removal_continued() -> Result<()> {
+fn folder_of_release_62508c84_is_completed_by_a_retry() -> Result<()> {
     on_release(|folder, old_ccs| {
         let hosts = folder.hosts();
-        let said = hosts.sh(1, &format!("{old_ccs} {ADD}; echo new >/srv/files/ledger"))?;
-        assert!(said.contains("The originals stay below the mount"), "{said}");
-        hosts.sh(1, "clusvcadm -d files; mount -o remount,size=4k /srv")?;
-        let retry = refused(hosts, &format!("{old_ccs} --rmfolder files"), "No space left")?;
-        hosts.sh(1, "mount -o remount,size=8m /srv; clusvcadm -e files -m node1")?;
-
-        let running = "findmnt -no ID /srv/files; cat /run/started; ls /srv";
-        let before = hosts.sh(1, running)?;
-        upgrade(folder)?;
-        hosts.shows(1, "clustat", "every write is on two nodes")?;
-        assert_eq!(hosts.sh(1, running)?, before, "the upgrade has restarted the service");
-        refused(hosts, &format!("{CCS} {UNDO}"), "stay in the replicated folder files")?;
-        assert_eq!(
-            hosts.sh(1, "clusvcadm -r files -m node2 >&2; ls -A /srv/files; cat /srv/files.original/ledger")?,
-            "old\n"
-        );
-        hosts.sh(2, "echo newest >>/srv/files/ledger")?;
-
-        assert_eq!(
-            hosts.sh(1, &format!("{CCS} {retry} >&2; systemctl is-active app; cat /srv/files/ledger"))?,
-            "active\nnew\nnewest\n"
-        );
-        for host in [1, 2] {
-            assert_eq!(hosts.sh(host, "find /var/lib/cluster-folders /etc/drbd.d -type f")?, "");
-        }
-        Ok(())
-    })
-}
-
-#[test]
-fn folder_of_release_0_4_0_is_completed_by_a_retry() -> Result<()> {
-    on_release(|folder, old_ccs| {
-        let hosts = folder.hosts();
-        hosts
-            .sh(1, r#"printf '#!/bin/sh\n/bin/cp "$@"; echo broken >&2; false\n' | install /dev/stdin /usr/sbin/cp"#)?;
-        let retry = refused(hosts, &format!("{old_ccs} {ADD}"), "broken")?;
-        hosts.sh(1, "rm /usr/sbin/cp; echo new >/srv/files/ledger")?;
+        let retry = refused(hosts, &format!("{old_ccs} {ADD} {WRITER}"), "still writes")?;
+        hosts.sh(1, "echo new >/srv/files/ledger")?;
         upgrade(folder)?;
         hosts.sh(1, &format!("{CCS} {retry}; clusvcadm -r files -m node2"))?;
         assert_eq!(hosts.sh(2, "ls -A /srv/files; cat /srv/files/ledger")?, "ledger\nnew\n");

@@ -296,16 +296,6 @@ fn install_from_source_has_every_file_of_the_packages_and_uninstall_removes_them
     sh("test -e /var/lib/luci/server.crt; test ! -e /usr/libexec/ricci; ! pidof luci ricci");
 }
 
-#[test]
-fn apt_upgrade_from_release_0_3_0_fences_nobody_and_loses_no_commit() -> anyhow::Result<()> {
-    upgrade_with_apt("0402d2d9")
-}
-
-#[test]
-fn apt_upgrade_from_release_0_4_0_fences_nobody_and_loses_no_commit() -> anyhow::Result<()> {
-    upgrade_with_apt("535cb9a9")
-}
-
 /// Replaces our packages by `/opt/ricci.deb` on hosts with `HOLD`, and starts the cluster. Returns the primary.
 pub(crate) fn install_release(db: &DatabaseCluster) -> anyhow::Result<usize> {
     let install = format!(
@@ -319,10 +309,11 @@ pub(crate) fn install_release(db: &DatabaseCluster) -> anyhow::Result<usize> {
     db.healthy()
 }
 
-fn upgrade_with_apt(commit: &str) -> anyhow::Result<()> {
+#[test]
+fn apt_upgrade_from_release_62508c84_fences_nobody_and_loses_no_commit() -> anyhow::Result<()> {
     let publisher = Publisher::new();
     publisher.release_build(2);
-    let package = released_daemon(commit)?.with_file_name("ricci.deb");
+    let package = released_daemon("62508c84")?.with_file_name("ricci.deb");
     let mut options = ClusterOptions { fencing: Fencing::Both, ..POSTGRESQL.options(3) };
     options.files.push((HOLD.0.into(), HOLD.1.into(), 0o644));
     let cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).bind(package, "/opt/ricci.deb"))?;

@@ -1,4 +1,5 @@
-//! Members of an earlier release and of this build in one cluster, as during an upgrade.
+//! Members of the previous release and of this build in one cluster, as during an upgrade, and the refusal of a node
+//! with the release before that.
 
 use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
@@ -6,82 +7,130 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions, FIRST_DAEMON, OLD_DAEMON, SERVICE_ADDRESS, released_daemon};
 use lab::database::{DatabaseCluster, Dialect, MARIADB, POSTGRESQL};
-use lab::{Endpoint, HttpPoller, LabOptions, wait_for};
+use lab::{Endpoint, HolderWatch, HttpPoller, LabOptions, wait_for};
 
+use crate::advice::shows;
 use crate::redis::REDIS;
 use crate::support::SOON;
 
 const PATIENCE: Duration = Duration::from_secs(5);
 
+const PREVIOUS: &str = "62508c84";
+/// Release 0.5.0, and where the hosts have its rgmanager.
+const UNSUPPORTED: (&str, &str) = ("53b4085d", "/opt/unsupported/rgmanager");
+/// What the package runs before it replaces any file.
+const PREINST: &str = "/var/lib/dpkg/info/ricci.preinst upgrade 2>&1";
+
 #[test]
-fn cluster_with_members_of_release_0_1_0_works() {
-    upgrade("0862cde", ClusterOptions::web(3)).unwrap();
+fn cluster_with_members_of_release_62508c84_works() {
+    upgrade(ClusterOptions::web(3).with_overlap("always")).unwrap();
 }
 
 #[test]
-fn cluster_with_members_of_release_0_2_0_works() {
-    upgrade("7efc9eb8", ClusterOptions::web(3).with_overlap("always")).unwrap();
+fn postgresql_of_release_62508c84_keeps_its_commits() -> Result<()> {
+    upgrade_database(POSTGRESQL)
 }
 
 #[test]
-fn cluster_with_members_of_release_0_3_0_works() {
-    upgrade("0402d2d9", ClusterOptions::web(3).with_overlap("always")).unwrap();
+fn mariadb_of_release_62508c84_keeps_its_commits() -> Result<()> {
+    upgrade_database(MARIADB)
 }
 
 #[test]
-fn cluster_with_members_of_release_0_4_0_works() {
-    upgrade("535cb9a9", ClusterOptions::web(3).with_overlap("always")).unwrap();
+fn redis_of_release_62508c84_keeps_its_commits() -> Result<()> {
+    upgrade_database(REDIS)
 }
 
 #[test]
-fn cluster_with_members_of_release_d291225a_works() {
-    upgrade("d291225a", ClusterOptions::web(3).with_overlap("always")).unwrap();
+fn node_of_release_53b4085d_is_turned_away_and_never_shares_a_cluster_with_this_one() -> Result<()> {
+    let cluster = &boot_with_owner_3(None)?;
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse()?);
+    start_unsupported_on_node1(cluster)?;
+    shows(cluster, 1, "journalctl -u rgmanager", "its release is too old for this cluster; upgrade it to 0.6.0 first");
+    shows(cluster, 2, "clustat --diagnose", "pgrade node1 to 0.6.0 first");
+    expect_refused_package(cluster, 1)?;
+    cluster.lab.sh_ok(Endpoint::Host(2), PREINST)?;
+    ensure!(watch.history().len() == 1 && watch.holders() == [3], "{:?}", watch.history());
+
+    // node1 would be the first choice if it were a member.
+    cluster.lab.sh_ok(Endpoint::Host(3), "systemctl stop rgmanager")?;
+    watch.wait_holder(2, SOON)?;
+
+    // Without a running cluster, node1 forms one, because it has the lowest ID.
+    cluster.lab.sh_ok(Endpoint::Host(2), "systemctl stop rgmanager")?;
+    for host in [2, 3] {
+        cluster.lab.sh_ok(Endpoint::Host(host), "systemctl start --no-block rgmanager")?;
+    }
+    watch.wait_holder(1, SOON)?;
+    shows(cluster, 3, "journalctl -u rgmanager", "node3 cannot be a member together with a node whose release");
+
+    cluster.lab.sh_ok(Endpoint::Host(1), &format!("systemctl stop rgmanager && {PREINST}"))?;
+    wait_for("another holder", SOON, || matches!(watch.holders()[..], [2 | 3]).then_some(()))?;
+    expect_upgraded_node1(cluster, watch)
 }
 
 #[test]
-fn cluster_with_members_of_release_53b4085d_works() {
-    upgrade("53b4085d", ClusterOptions::web(3).with_overlap("always")).unwrap();
+fn node_of_release_53b4085d_beside_release_62508c84_makes_this_one_step_aside() -> Result<()> {
+    let cluster = &boot_with_owner_3(Some(2))?;
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse()?);
+    cluster.lab.sh_ok(Endpoint::Host(2), PREINST)?;
+    start_unsupported_on_node1(cluster)?;
+    wait_for("an older holder", SOON, || matches!(watch.holders()[..], [1 | 2]).then_some(()))?;
+    shows(cluster, 3, "journalctl -u rgmanager", "upgrade node1 to 0.6.0 first");
+    shows(cluster, 3, "clustat --diagnose", "pgrade node1 to 0.6.0 first");
+    expect_refused_package(cluster, 2)?;
+
+    cluster.lab.sh_ok(Endpoint::Host(1), "systemctl stop rgmanager")?;
+    cluster.wait_members(3, &[2, 3], SOON)?;
+    cluster.wait_owner(3, "web", 2, SOON)?;
+    cluster.lab.sh_ok(Endpoint::Host(2), "clusvcadm -r web -m node3")?;
+    watch.wait_holder(3, SOON)?;
+    expect_upgraded_node1(cluster, watch)
 }
 
-#[test]
-fn postgresql_of_release_53b4085d_keeps_its_commits() -> Result<()> {
-    upgrade_database("53b4085d", POSTGRESQL)
+/// Three members, of which node3 runs `web`. `previous`: the host that runs the previous release.
+fn boot_with_owner_3(previous: Option<usize>) -> Result<Cluster> {
+    let mut hosts = LabOptions::hosts(3).bind(released_daemon(UNSUPPORTED.0)?, UNSUPPORTED.1);
+    if previous.is_some() {
+        hosts = hosts.bind(released_daemon(PREVIOUS)?, OLD_DAEMON);
+    }
+    let daemons = Vec::from_iter(previous.map(|host| (host, OLD_DAEMON.to_owned())));
+    let fence_daemon = "post_join_delay='200'".to_owned();
+    let options = ClusterOptions { daemons, fence_daemon, token_ms: 10_000, ..ClusterOptions::web(3) };
+    let cluster = Cluster::boot_named(options, |_| hosts)?;
+    if cluster.formed()? != 3 {
+        cluster.lab.sh_ok(Endpoint::Host(3), "clusvcadm -r web -m node3")?;
+    }
+    Ok(cluster)
 }
 
-#[test]
-fn mariadb_of_release_53b4085d_keeps_its_commits() -> Result<()> {
-    upgrade_database("53b4085d", MARIADB)
+fn start_unsupported_on_node1(cluster: &Cluster) -> Result<()> {
+    let replace = format!("sed -i s,/usr/sbin/rgmanager,{}, {FIRST_DAEMON} && systemctl daemon-reload", UNSUPPORTED.1);
+    let script = format!("systemctl stop rgmanager && {replace} && systemctl start --no-block rgmanager");
+    cluster.lab.sh_ok(Endpoint::Host(1), &script).map(drop)
 }
 
-#[test]
-fn postgresql_of_release_d291225a_keeps_its_commits() -> Result<()> {
-    upgrade_database("d291225a", POSTGRESQL)
+fn expect_refused_package(cluster: &Cluster, host: usize) -> Result<()> {
+    let said = cluster.lab.sh_ok(Endpoint::Host(host), &format!("! {PREINST}"))?;
+    ensure!(said.contains("Upgrade all nodes to 0.6.0"), "{said}");
+    Ok(())
 }
 
-#[test]
-fn postgresql_of_release_0_4_0_keeps_its_commits() -> Result<()> {
-    upgrade_database("535cb9a9", POSTGRESQL)
-}
-
-#[test]
-fn postgresql_of_release_0_3_0_keeps_its_commits() -> Result<()> {
-    upgrade_database("0402d2d9", POSTGRESQL)
-}
-
-#[test]
-fn mariadb_of_release_0_3_0_keeps_its_commits() -> Result<()> {
-    upgrade_database("0402d2d9", MARIADB)
-}
-
-#[test]
-fn redis_of_release_0_3_0_keeps_its_commits() -> Result<()> {
-    upgrade_database("0402d2d9", REDIS)
+/// The stopped node1 gets this build, and can run the service.
+fn expect_upgraded_node1(cluster: &Cluster, watch: HolderWatch) -> Result<()> {
+    let script = format!("rm {FIRST_DAEMON} && systemctl daemon-reload && systemctl start rgmanager");
+    cluster.lab.sh_ok(Endpoint::Host(1), &script)?;
+    cluster.formed()?;
+    cluster.lab.sh_ok(Endpoint::Host(1), "clusvcadm -r web -m node1")?;
+    watch.wait_holder(1, SOON)?;
+    ensure!(cluster.fencings()?.is_empty(), "{:?}", cluster.fencings());
+    watch.finish().map(drop)
 }
 
 /// The release creates the database and gives it a history. Then one node after the other gets this build, under a
 /// writer, and the primary loses its power.
-fn upgrade_database(commit: &str, dialect: Dialect) -> Result<()> {
-    let old = released_daemon(commit)?;
+fn upgrade_database(dialect: Dialect) -> Result<()> {
+    let old = released_daemon(PREVIOUS)?;
     let daemons = (1..=2).map(|host| (host, OLD_DAEMON.to_owned())).collect();
     let options = ClusterOptions { daemons, ..dialect.options(2) };
     let cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).bind(old, OLD_DAEMON))?;
@@ -109,8 +158,8 @@ fn upgrade_database(commit: &str, dialect: Dialect) -> Result<()> {
 }
 
 /// node1 and node3 run the release, node2 this build. The member with the lowest ID is the coordinator.
-fn upgrade(commit: &str, mut options: ClusterOptions) -> Result<()> {
-    let old = released_daemon(commit)?;
+fn upgrade(mut options: ClusterOptions) -> Result<()> {
+    let old = released_daemon(PREVIOUS)?;
     options.daemons = vec![(1, OLD_DAEMON.to_owned()), (3, OLD_DAEMON.to_owned())];
     let mut cluster = Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).bind(old, OLD_DAEMON))?;
     cluster.formed()?;

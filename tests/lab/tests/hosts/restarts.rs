@@ -75,15 +75,15 @@ fn a_daemon_killed_on_the_owner_takes_its_running_service_over_and_no_request_fa
 /// coordinator and the owner among them.
 #[test]
 fn rgmanager_is_replaced_by_a_newer_one_on_every_node_in_turn_and_no_request_fails() {
-    let old = "--protocol 1".to_owned();
+    let old = "--protocol 12".to_owned();
     let cluster = Cluster::boot(ClusterOptions { daemon_arguments: old, ..ClusterOptions::web(3) }).unwrap();
     let owner = cluster.formed().unwrap();
     let (watch, poller) = (watch(&cluster), poll(&cluster));
     let name = format!("node{owner}");
     poller.wait_page(SystemTime::UNIX_EPOCH, SOON, |page| page == name).unwrap();
     let at = SystemTime::now();
-    // First from old to new, then from new to new. The restart is announced only in the second round.
-    for round in 0..2 {
+    // First from old to new, then from new to new.
+    for _ in 0..2 {
         for host in 1..=cluster.options.hosts {
             let before = daemon(&cluster, host).expect("a daemon runs");
             // From here on, use the packaged unit.
@@ -96,8 +96,7 @@ fn rgmanager_is_replaced_by_a_newer_one_on_every_node_in_turn_and_no_request_fai
             all_members(&cluster);
             cluster.wait_owner(host, "web", owner, SOON).unwrap();
         }
-        let announced = cluster.log(owner).contains("is about to restart");
-        assert_eq!(announced, round == 1, "{}", cluster.log(owner));
+        assert!(cluster.log(owner).contains("is about to restart"), "{}", cluster.log(owner));
     }
     poller.wait_page(SystemTime::now(), SOON, |page| page == name).unwrap();
     assert_eq!(poller.outage(at), Duration::ZERO, "requests failed\n{}", cluster.log(owner));

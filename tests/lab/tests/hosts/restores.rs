@@ -1,16 +1,13 @@
 //! Restores of PostgreSQL when something is wrong: with the repository, its files, its other users, or the terminal.
 
-use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use lab::cluster::{ClusterOptions, FIRST_DAEMON, OLD_DAEMON, released_daemon};
 use lab::database::{DatabaseCluster, POSTGRESQL, numbers};
 use lab::{Endpoint, wait_for};
 
 use crate::backups::{
-    DATA, FOLDER, boot, boot_with, boot_with_folder, ccs, client, command, refused, run_long, time, wait_backup,
-    wait_problem,
+    DATA, FOLDER, boot, boot_with_folder, ccs, client, command, refused, run_long, time, wait_backup, wait_problem,
 };
 
 /// Comes before the real program in the path, and counts the copies of backups.
@@ -424,36 +421,5 @@ fn power_cut_during_a_restore_keeps_the_data_and_frees_the_room() -> Result<()> 
     let repeat = ["sh", "-c", &command(other, &restore)];
     let is_done = || lab.exec_within(db.limit, Endpoint::Host(other), &repeat).ok()?.ok().then_some(());
     db.explained(wait_for("the second restore", db.limit, is_done))?;
-    expect_rows(&db, &[1])
-}
-
-#[test]
-fn repository_of_release_0_4_0_is_not_taken_over_while_in_use_and_heals_after_the_upgrade() -> Result<()> {
-    let (daemon, package, folder) = (released_daemon("535cb9a9")?, tempfile::tempdir()?, tempfile::tempdir()?);
-    let deb = daemon.with_file_name("ricci.deb");
-    ensure!(Command::new("dpkg-deb").arg("-x").arg(deb).arg(package.path()).status()?.success());
-    let options = ClusterOptions { daemons: vec![(1, OLD_DAEMON.to_owned())], ..POSTGRESQL.options(1) };
-    let db = boot_with(options, |lab| {
-        lab.bind(daemon, OLD_DAEMON).share(package.path(), "/srv/released").share(folder.path(), FOLDER)
-    })?;
-    db.sh(1, &format!("install -d -o postgres {FOLDER} /srv/first"))?;
-    for repository in ["/srv/first", FOLDER] {
-        let set_up = command(1, &format!("--setbackup db repository={repository}"));
-        run_long(&db, 1, &set_up.replace("ccs", "/srv/released/usr/sbin/ccs"), true)?;
-    }
-    let history = format!("ls {FOLDER}/archive/db/*/*.history");
-    db.sh(1, &format!("! {history}"))?;
-
-    let staging = boot(1, |lab| lab.share(folder.path(), FOLDER))?;
-    let before = insert(&db, 1)?;
-    archive(&db, 1)?;
-    insert(&db, 2)?;
-    refused(&staging, 1, &format!("--restoredatabase db time=latest repository={FOLDER}"), "still writes")?;
-    drop(staging);
-
-    db.sh(1, &format!("rm {FIRST_DAEMON} && systemctl daemon-reload && systemctl reload rgmanager"))?;
-    wait_sh(&db, 1, &history)?;
-    wait_sh(&db, 1, "clustat | grep 'Restorable.*untested'")?;
-    ccs(&db, 1, &format!("--restoredatabase db {before}"))?;
     expect_rows(&db, &[1])
 }

@@ -204,8 +204,8 @@ fn dead_server_is_noticed_behind_an_active_unit() {
 }
 
 #[test]
-fn servers_of_release_d291225a_keep_running_through_the_upgrade() {
-    let ((programs, files), old) = (quiet_forms(), released_daemon("d291225a").unwrap());
+fn servers_of_release_62508c84_keep_running_through_the_upgrade() {
+    let ((programs, files), old) = (quiet_forms(), released_daemon("62508c84").unwrap());
     let daemons = (1..=2).map(|host| (host, OLD_DAEMON.to_owned())).collect();
     let options = ClusterOptions { daemons, ..options(&programs, files) };
     let cluster = &Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).bind(old, OLD_DAEMON)).unwrap();
@@ -215,7 +215,7 @@ fn servers_of_release_d291225a_keep_running_through_the_upgrade() {
     let before = processes();
     sh(cluster, 1, "ccs --setservice group guard_starts=1");
     for host in [1, 2] {
-        assert!(cluster.runs_release(host) && !sh(cluster, 1, "systemctl cat part").contains("Condition"));
+        assert!(cluster.runs_release(host));
         sh(cluster, host, &format!("rm {FIRST_DAEMON} && systemctl daemon-reload && systemctl reload rgmanager"));
         wait_for("the new daemon", SOON, || (!cluster.runs_release(host)).then_some(())).unwrap();
         joined(cluster);

@@ -1,4 +1,4 @@
-//! How long a unit takes to move, beside the release that judged it by its state alone.
+//! How long a unit takes to move, beside the previous release.
 
 #![expect(clippy::print_stdout, reason = "the benchmark prints its times")]
 
@@ -34,8 +34,8 @@ fn measure(cluster: &Cluster, cuts_power: bool) -> Result<f64> {
 
 #[test]
 #[ignore = "a benchmark; `cargo xtask test --all` runs it"]
-fn moves_beside_release_d291225a() -> Result<()> {
-    let old = released_daemon("d291225a")?;
+fn moves_beside_release_62508c84() -> Result<()> {
+    let old = released_daemon("62508c84")?;
     let boot = |daemon: &str| {
         let resources = format!("<ip address='{SERVICE_ADDRESS}/24'/><systemd unit='nginx'/>");
         let rm = format!("<service name='web' guard_starts='1'>{resources}</service>");

@@ -31,7 +31,6 @@ const LAST_EDIT: &str = "upgraded";
 struct Guide {
     check_problems: String,
     write_archive: String,
-    save_with_tar: String,
     install: String,
     reload: String,
     verify: String,
@@ -42,9 +41,9 @@ impl Guide {
         let sections = ["Before you begin", "Upgrade the nodes"].into_iter();
         let blocks = sections.flat_map(|heading| commands(GUIDE, heading));
         let scripts = Vec::from_iter(blocks.map(|lines| format!("set -e; exec 2>&1\n{}", lines.join("\n"))));
-        match <[String; 6]>::try_from(scripts) {
-            Ok([check_problems, write_archive, save_with_tar, install, reload, verify]) => {
-                Ok(Self { check_problems, write_archive, save_with_tar, install, reload, verify })
+        match <[String; 5]>::try_from(scripts) {
+            Ok([check_problems, write_archive, install, reload, verify]) => {
+                Ok(Self { check_problems, write_archive, install, reload, verify })
             }
             Err(scripts) => bail!("{GUIDE} has other commands than this test expects: {scripts:#?}"),
         }
@@ -52,10 +51,10 @@ impl Guide {
 }
 
 #[test]
-fn cluster_of_release_53b4085d_is_upgraded_by_the_manual_without_a_restart_or_a_lost_commit() -> Result<()> {
+fn cluster_of_release_62508c84_is_upgraded_by_the_manual_without_a_restart_or_a_lost_commit() -> Result<()> {
     let (guide, publisher, repository) = (Guide::read()?, Publisher::new(), tempfile::tempdir()?);
-    publisher.release_build(1);
-    let package = released_daemon("53b4085d")?.with_file_name("ricci.deb");
+    publisher.release_build(2);
+    let package = released_daemon("62508c84")?.with_file_name("ricci.deb");
     let hosts = LabOptions::hosts(HOSTS.len()).bind(package, "/opt/ricci.deb").share(repository.path(), FOLDER);
     let cluster = Cluster { lab: Lab::create(hosts)?, options: POSTGRESQL.options(HOSTS.len()) };
     let db = DatabaseCluster { limit: LIMIT, ..DatabaseCluster::new(cluster, POSTGRESQL) };
@@ -89,7 +88,7 @@ fn story(db: &DatabaseCluster, guide: &Guide) -> Result<()> {
     watches.into_iter().try_for_each(|watch| watch.finish().map(drop))
 }
 
-/// Installs the earlier release on empty hosts. Watchdogs are the only fence method.
+/// Installs the previous release on empty hosts. Watchdogs are the only fence method.
 fn create_cluster(db: &DatabaseCluster) -> Result<()> {
     for host in HOSTS {
         remove_product(&db.cluster.lab, host);
@@ -128,10 +127,7 @@ fn upgrade_under_load(db: &DatabaseCluster, guide: &Guide) -> Result<()> {
     ensure!(counts == [1, 3, 3], "{before}");
 
     wait_command(db, &guide.check_problems)?;
-    // The earlier release lacks this option, as the page says.
-    ensure!(run_long(db, 1, &guide.write_archive, false)?.contains("--backupcluster"));
-    run_long(db, 1, &guide.save_with_tar, true)?;
-    db.sh(1, "tar -tf /mnt/safe/*.tar.gz --wildcards '*/cluster.conf' '*/authkey' '*/secrets/db.*'")?;
+    run_long(db, 1, &guide.write_archive, true)?;
 
     // An old owner copies an edit to a new node, then a new owner to an old node.
     for (host, edit) in [(2, "old-owner"), (OWNER, "new-owner"), (3, LAST_EDIT)] {
@@ -146,9 +142,6 @@ fn upgrade_under_load(db: &DatabaseCluster, guide: &Guide) -> Result<()> {
         edit_site(db, edit)?;
         writer.wait_commit(SystemTime::now(), LIMIT)?;
     }
-    // This change of the database's configuration must not restart it either.
-    wait_sh(db, OWNER, "grep data_id= /etc/cluster/cluster.conf")?;
-    run_long(db, 1, &guide.write_archive, true)?;
     wait_command(db, &guide.check_problems)?;
 
     let after = processes(db)?;

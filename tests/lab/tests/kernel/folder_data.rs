@@ -49,8 +49,8 @@ fn grow(cluster: &Cluster, host: usize, sizes_gb: &[u64]) {
 }
 
 #[test]
-fn folder_of_release_0_4_0_is_moved_grown_and_freed_only_after_a_copy() {
-    let (daemon, unpacked) = (released_daemon("535cb9a9").unwrap(), unpack_release("535cb9a9").unwrap());
+fn folder_of_release_62508c84_is_moved_grown_and_freed_only_after_a_copy() {
+    let (daemon, unpacked) = (released_daemon("62508c84").unwrap(), unpack_release("62508c84").unwrap());
     let [old_ricci, old_ccs] = ["usr/sbin/ricci", "usr/sbin/ccs"].map(|program| unpacked.path().join(program));
     let options =
         ClusterOptions { daemons: [1, 2].map(|host| (host, OLD_DAEMON.to_owned())).into(), ..calm_pair(SERVICE) };
@@ -60,10 +60,8 @@ fn folder_of_release_0_4_0_is_moved_grown_and_freed_only_after_a_copy() {
     });
     let _journals = Journals(cluster);
     start_on_plain_files(cluster);
-    // That release waits only briefly for corosync, and then changes nothing.
-    let add = || Some(script(cluster, &old_ccs, &format!("$ccs {ADD}"))).filter(|it| !it.stderr.contains("is unknown"));
-    let added = wait_for("the addresses of the nodes", SOON, add).unwrap();
-    assert!(added.ok() && added.stdout.contains("The originals stay below the mount"), "{added:?}");
+    let added = script(cluster, &old_ccs, &format!("$ccs {ADD}"));
+    assert!(added.ok(), "{added:?}");
     let mounted = "findmnt -no ID /srv/files; systemctl show -p InvocationID app";
     let before = sh(cluster, 1, &format!("echo new >/srv/files/ledger; fallocate -l 5M /srv/files/big; {mounted}"));
     for host in [2, 1] {

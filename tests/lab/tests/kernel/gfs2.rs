@@ -78,14 +78,14 @@ fn added_node_gets_a_journal_and_mounts_gfs2() {
 }
 
 #[test]
-fn gfs2_of_release_0_2_0_works_with_members_of_both_releases() {
-    let daemon = released_daemon("7efc9eb8").unwrap();
+fn gfs2_of_release_62508c84_works_with_members_of_both_releases() {
+    let daemon = released_daemon("62508c84").unwrap();
     let options = ClusterOptions { daemons: vec![(1, OLD_DAEMON.to_owned())], ..pair(r#"<service name="app"/>"#) };
     let mut cluster = boot(options, |lab| lab.disk("shared", 500).bind(daemon, OLD_DAEMON));
     assert_eq!([1, 2].map(|host| cluster.runs_release(host)), [true, false]);
     ccs(&cluster, 2, "--addvolume shared group=files fstype=gfs2 mountpoint=/srv/files service=app");
 
-    // As that release configured it: a domain and a service for each node.
+    // As release 0.2.0 configured it: a domain and a service for each node.
     let each = |element: fn(usize) -> String| [1, 2].map(element).concat();
     let domains = each(|n| {
         format!(

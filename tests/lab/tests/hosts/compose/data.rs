@@ -2,8 +2,6 @@
 
 use std::process::Command;
 
-use lab::cluster::{RELOAD, built_programs};
-
 use super::*;
 
 const WITH_TOOLS: &str = "services:
@@ -233,49 +231,5 @@ fn failed_or_interrupted_adoption_starts_the_containers_again() -> Result<()> {
         expect_orders(shop, ADDRESS, "0 1 2 3")?;
         shop.sh(1, &format!("docker exec shop-web-1 ls /cache/old /cache/new; test ! -e {DATA}/replaced"))?;
         expect_runs(shop, 1, 1)
-    })
-}
-
-const IN_PROFILE: &str = "services:
-  mailer: {image: localhost/shop, profiles: [more], stop_signal: SIGKILL, command: sleep 9999}
-  restore: {image: localhost/shop, profiles: [more], volumes: ['./data:/data'], command: touch /data/restored}";
-
-#[test]
-fn shop_of_release_0_4_0_keeps_running_through_the_upgrade() -> Result<()> {
-    let (old, new) = (built_programs()?.join("../releases/535cb9a9").canonicalize()?, built_programs()?.join("debian"));
-    tell_on(LabOptions::hosts(2).bind(old, "/opt/old").bind(new, "/opt/new"), |cluster, shop| {
-        for host in [1, 2] {
-            shop.sh(host, "systemctl stop rgmanager; dpkg -i /opt/old/ricci.deb")?;
-        }
-        [1, 2].into_iter().try_for_each(|host| shop.sh(host, "systemctl start --no-block rgmanager").map(drop))?;
-        cluster.wait_members(1, &[1, 2], SOON)?;
-        shop.start_by_hand(1)?;
-        extend(shop, IN_PROFILE)?;
-        compose(shop, 1, "up -d mailer")?;
-        // That release can fail right after its own stop on a busy node.
-        compose(shop, 1, "stop")?;
-        let said = shop.sh(1, &add_app("source=node1"))?;
-        ensure!(!said.contains("needed="), "this is not the release: {said}");
-        let upgrade = |host| {
-            // That release runs the job at every start.
-            shop.sh(host, &format!("docker wait shop-restore-1; rm {DIRECTORY}/data/restored"))?;
-            let states = "docker inspect -f '{{.Id}} {{.State.StartedAt}}' $(docker ps -q)";
-            let before = shop.sh(host, states)?;
-            shop.sh(host, &format!("dpkg -i $(ls -t /opt/new/ricci_*.deb | head -n 1); {RELOAD}"))?;
-            cluster.wait_members(host, &[1, 2], SOON)?;
-            shop.shows(host, "cat /run/cluster/compose/shop.record", "\"project\":{")?;
-            ensure!(shop.sh(host, states)? == before, "the upgrade of node{host} restarted a container");
-            Ok(())
-        };
-        upgrade(1)?;
-        order(shop, ADDRESS, 1)?;
-        relocate(shop, 2)?;
-        upgrade(2)?;
-        shop.sh(2, &format!("sed -i s/restart:/restrat:/ {DIRECTORY}/compose.yaml"))?;
-        cluster.lab.power_off(2)?;
-        expect_orders(shop, ADDRESS, "0 1")?;
-        shop.shows(1, PROBLEMS, "set skip=restore in")?;
-        shop.shows(1, RUNNING, "running: shop-mailer-1 shop-web-1 shop-worker-1.")?;
-        shop.sh(1, &format!("test ! -e {DIRECTORY}/data/restored")).map(drop)
     })
 }

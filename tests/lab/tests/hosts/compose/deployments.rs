@@ -1,7 +1,6 @@
 //! A deployment replaces the files of a project, and must not reach its volumes.
 
-use lab::cluster::{RELOAD, built_programs};
-use lab::loop_folder::{BUILT, LoopFolder, RELEASED, unpack_release};
+use lab::loop_folder::LoopFolder;
 
 use super::*;
 
@@ -87,6 +86,12 @@ fn deployed_images_reach_the_standby_unless_the_review_objects() -> Result<()> {
 }
 
 /// Runs the command of the problem.
+/// As releases before 0.5.0 have left an application.
+fn drop_store_attribute(shop: Shop<'_>) -> Result<()> {
+    let edit = r#"sed 's/ store="none"//; s/config_version="[0-9]*/config_version="40/' /etc/cluster/cluster.conf"#;
+    shop.sh(1, &format!("{edit} >/root/without-store; {CCS} -f /root/without-store --setconf")).map(drop)
+}
+
 fn follow_advice(shop: Shop<'_>) -> Result<()> {
     shop.shows(2, PROBLEMS, EXPOSED)?;
     let said = shop.sh(2, &format!("HOME=/root $({PROBLEMS} | grep -o 'ccs -h .* --movevolumes [a-z]*') -p westos"))?;
@@ -94,24 +99,11 @@ fn follow_advice(shop: Shop<'_>) -> Result<()> {
 }
 
 #[test]
-fn shop_of_release_d291225a_keeps_its_paths_until_one_command_moves_them() -> Result<()> {
-    let (old, new) = (built_programs()?.join("../releases/d291225a").canonicalize()?, built_programs()?.join("debian"));
-    tell_on(with_git().bind(old, "/opt/old").bind(new, "/opt/new"), |cluster, shop| {
-        for script in ["systemctl stop rgmanager; dpkg -i /opt/old/ricci.deb", "systemctl start --no-block rgmanager"] {
-            [1, 2].into_iter().try_for_each(|host| shop.sh(host, script).map(drop))?;
-        }
-        cluster.wait_members(1, &[1, 2], SOON)?;
+fn shop_without_a_store_keeps_its_paths_until_one_command_moves_them() -> Result<()> {
+    tell_on(with_git(), |_, shop| {
         shop.start_by_hand(1)?;
-        adopt(shop)?;
-        let upgrade = |host| {
-            shop.sh(host, &format!("dpkg -i $(ls -t /opt/new/ricci_*.deb | head -n 1); {RELOAD}"))?;
-            shop.shows(host, "clustat -o json", "\"protocol\"")?;
-            cluster.wait_members(host, &[1, 2], SOON)
-        };
-        upgrade(1)?;
-        refused(shop, &format!("{CCS} --movevolumes shop"), "older release")?;
-        refused(shop, &format!("{CCS} --expset rm:service:compose store=/srv/other"), "older release")?;
-        upgrade(2)?;
+        shop.sh(1, &add_app("store=none"))?;
+        drop_store_attribute(shop)?;
         relocate(shop, 2)?;
         order(shop, ADDRESS, 1)?;
         shop.sh(1, &format!("ls {DIRECTORY}/.cluster/volumes/shop_uploads/1; test ! -e {DATA}"))?;
@@ -120,8 +112,6 @@ fn shop_of_release_d291225a_keeps_its_paths_until_one_command_moves_them() -> Re
         follow_advice(shop)?;
         order(shop, ADDRESS, 2)?;
         refused(shop, &format!("{CCS} -f /root/earlier --setconf"), &format!("The volumes of shop are in {DATA}"))?;
-        let released = "dpkg -x /opt/old/ricci.deb /root/old; ! HOME=/root /root/old/usr/sbin/ccs -h node1 -p westos";
-        expect_texts(&shop.sh(1, &format!("{released} --rmapp shop 2>&1"))?, &["upgrade luci or ccs first"])?;
         // Docker's volume on node1 still leads into the directory.
         relocate(shop, 1)?;
         deploy(shop, 1, DEPLOYMENTS[1])?;
@@ -188,15 +178,14 @@ fn deleted_volume_is_not_created_empty_unasked() -> Result<()> {
     })
 }
 
-/// The shop is the service `files`, on a loop device in place of DRBD. `release`: the one that adopts it.
-fn tell_on_folder(release: Option<&str>, story: impl FnOnce(&LoopFolder, Shop<'_>) -> Result<()>) -> Result<()> {
-    let release = release.map(unpack_release).transpose()?;
-    let folder = LoopFolder::boot_on(with_git().with_docker()?, release.as_ref().map(tempfile::TempDir::path))?;
+/// The shop is the service `files`, on a loop device in place of DRBD. `words`: further keys of `--addapp`.
+fn tell_on_folder(words: &str, story: impl FnOnce(Shop<'_>) -> Result<()>) -> Result<()> {
+    let folder = LoopFolder::boot_on(with_git().with_docker()?, None)?;
     let shop = Shop { limit: 2 * SOON, ..folder.hosts() };
     shop.start_by_hand(1)?;
-    let add = format!("--addapp files directory={DIRECTORY} address={ADDRESS}/24 size=700M");
-    let script = format!("chown 33 {DIRECTORY}; PATH={RELEASED}:$PATH; {CCS} --rmservice files; {CCS} {add}");
-    shop.explained(shop.sh(1, &script).and_then(|_| story(&folder, shop)))
+    let add = format!("--addapp files directory={DIRECTORY} address={ADDRESS}/24 size=700M {words}");
+    let script = format!("chown 33 {DIRECTORY}; {CCS} --rmservice files; {CCS} {add}");
+    shop.explained(shop.sh(1, &script).and_then(|_| story(shop)))
 }
 
 fn move_folder_to_node2(shop: Shop<'_>) -> Result<()> {
@@ -208,7 +197,7 @@ fn move_folder_to_node2(shop: Shop<'_>) -> Result<()> {
 
 #[test]
 fn folder_keeps_the_volumes_out_of_sight_and_hands_them_back() -> Result<()> {
-    tell_on_folder(None, |_, shop| {
+    tell_on_folder("", |shop| {
         ensure!(shop.sh(1, &format!("ls -A {DIRECTORY}"))? == ".env\ncompose.yaml\ndata\n", "the directory has more");
         order(shop, ADDRESS, 1)?;
         deploy(shop, 1, DEPLOYMENTS[2])?;
@@ -231,7 +220,7 @@ fn folder_keeps_the_volumes_out_of_sight_and_hands_them_back() -> Result<()> {
 
 #[test]
 fn folder_whose_store_cannot_be_mounted_does_not_start() -> Result<()> {
-    tell_on_folder(None, |_, shop| {
+    tell_on_folder("", |shop| {
         shop.sh(2, &format!("ln -sT /missing/folder {DIRECTORY}.cluster"))?;
         let said = shop.sh(1, "clusvcadm -r files -m node2 2>&1 || true")?;
         ensure!(said.contains("original owner") && said.contains("/srv/shop.cluster"), "{said}");
@@ -241,12 +230,9 @@ fn folder_whose_store_cannot_be_mounted_does_not_start() -> Result<()> {
 }
 
 #[test]
-fn shop_of_release_d291225a_gets_a_store_in_its_folder() -> Result<()> {
-    tell_on_folder(Some("d291225a"), |folder, shop| {
-        for host in [1, 2] {
-            folder.install(host, BUILT)?;
-            folder.cluster.wait_members(host, &[1, 2], SOON)?;
-        }
+fn shop_without_a_store_gets_one_in_its_folder() -> Result<()> {
+    tell_on_folder("store=none", |shop| {
+        drop_store_attribute(shop)?;
         order(shop, ADDRESS, 1)?;
         let identity = |data: &str| shop.sh(1, &format!("stat -c %u:%a {DIRECTORY}; stat -c %i {data}/volumes/*/1"));
         let before = identity(&format!("{DIRECTORY}/.cluster"))?;

@@ -21,8 +21,8 @@ const PROCESSES: &str = "for name in 'nginx: maste[r]' '/postgre[s] '; do pgrep 
     docker ps -q | sort | xargs -r docker inspect -f '{{.Name}} {{.State.Pid}} {{.State.StartedAt}}'";
 
 #[test]
-fn cluster_of_release_d291225a_is_upgraded_under_writes_and_no_service_restarts() -> Result<()> {
-    let (shared, old) = (tempfile::tempdir()?, released_daemon("d291225a")?.with_file_name("ricci.deb"));
+fn cluster_of_release_62508c84_is_upgraded_under_writes_and_no_service_restarts() -> Result<()> {
+    let (shared, old) = (tempfile::tempdir()?, released_daemon("62508c84")?.with_file_name("ricci.deb"));
     let hosts = LabOptions::hosts(2).bind(old, "/opt/ricci.deb").bind(built_programs()?.join("debian"), "/opt/new");
     let hosts = on_shared_folder(hosts, shared.path())?;
     let mut options = ClusterOptions { token_ms: 10_000, ..POSTGRESQL.options(2) };
