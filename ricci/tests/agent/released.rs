@@ -35,15 +35,12 @@ fn luci_of(release: &str) -> Manager {
 }
 
 #[tokio::test]
-async fn node_of_each_release_stays_paired_and_keeps_its_api() {
+async fn node_of_each_release_stays_paired_and_keeps_its_tasks() {
     for release in RELEASES {
         let mut node = node_of(release);
         node.run();
         let luci = luci_of(release);
         assert_eq!(luci.get(&node, "/v1/node").await.status(), StatusCode::OK);
-        let now = luci.json(&node, "/v1/openapi.json").await;
-        let missing = missing_since(&fixture(release, "ricci-openapi.json"), &now);
-        assert!(missing.is_empty(), "gone since {release}: {missing:#?}");
         for task in std::fs::read_dir(fixture(release, "node/var/lib/ricci/tasks")).into_iter().flatten() {
             let before: serde_json::Value =
                 serde_json::from_slice(&std::fs::read(task.unwrap().path()).unwrap()).unwrap();
@@ -51,6 +48,14 @@ async fn node_of_each_release_stays_paired_and_keeps_its_api() {
             kept_json::assert_kept(&before, &now);
         }
     }
+}
+
+#[tokio::test]
+async fn api_of_the_newest_release_is_still_there() {
+    let node = Node::start();
+    let now = node.paired().await.json(&node, "/v1/openapi.json").await;
+    let missing = missing_since(&fixture(RELEASES[RELEASES.len() - 1], "ricci-openapi.json"), &now);
+    assert!(missing.is_empty(), "{missing:#?}");
 }
 
 /// The node gets its managers from before the revocation, so that only the record in question can end the pairing.

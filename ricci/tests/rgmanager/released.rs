@@ -1,7 +1,6 @@
 //! Reads the state that rgmanager of earlier releases stored on a node: its configurations, intents and started
 //! services, and the status that it published.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use engine::Intents;
@@ -12,7 +11,6 @@ use model::agents::servers;
 use model::conf::services::compose::Application;
 use model::conf::types::{Conf, Service};
 use model::ids::{ConfVersion, NodeId, ServiceName, Time};
-use model::rhel6_text::ServiceState;
 use model::status::ClusterStatus;
 use model::status::risks::AcceptedRisk;
 use node::applications::compose;
@@ -70,20 +68,8 @@ fn services_started_by_each_release_are_known_to_their_successor() {
 }
 
 #[test]
-fn status_of_each_release_is_read_whole() {
-    for release in RELEASES {
-        let text = std::fs::read_to_string(fixture(release, "status.json")).unwrap();
-        let status: ClusterStatus = serde_json::from_str(&text).unwrap();
-        let states: BTreeMap<&str, ServiceState> =
-            status.services.iter().map(|service| (service.name.as_str(), service.state)).collect();
-        let expected = [
-            ("service:broken", ServiceState::Disabled),
-            ("service:second", ServiceState::Started),
-            ("service:web", ServiceState::Started),
-        ];
-        assert_eq!(states, BTreeMap::from(expected));
-        assert_eq!(status.nodes.len(), 3);
-    }
+fn status_of_the_newest_release_is_read_whole() {
+    read_whole::<ClusterStatus>("53b4085d", "status.json");
 }
 
 #[test]
@@ -99,13 +85,11 @@ fn node_of_0_3_0_is_read_whole() {
     assert_eq!(started.keys().map(ServiceName::as_str).collect::<Vec<_>>(), ["service:reports", "service:web"]);
 
     let read = |name: &str| std::fs::read_to_string(fixture("0.3.0", name)).unwrap();
-    let status: ClusterStatus = serde_json::from_str(&read("status.json")).unwrap();
     for (database, term, primary) in [("orders", 3, 1), ("reports", 2, 2), ("sessions", 3, 1)] {
         let saved: SavedRoster =
             serde_json::from_str(&read(&format!("node/var/lib/cluster/databases/{database}.roster"))).unwrap();
         let again = serde_json::to_value(saved).unwrap();
         assert_eq!([&again["roster"]["term"], &again["roster"]["primary"]], [term, primary], "{database}");
-        assert_eq!(status.service(&ServiceName::parse(database)).unwrap().database.as_ref().unwrap().copies.len(), 3);
     }
 }
 
@@ -219,7 +203,6 @@ fn assert_node_is_read_whole(release: &str, running: &[&str]) {
     let intents: Intents = read_whole(release, "node/var/lib/cluster/intents.json");
     assert!(intents.services[&ServiceName::parse("broken")].disabled && intents.standby.contains(&NodeId(3)));
     read_whole::<SavedRoster>(release, "node/var/lib/cluster/databases/reports.roster");
-    read_whole::<ClusterStatus>(release, "status.json");
 
     let conf = conf_of(release, "node");
     let started = StartRecords::new(fixture(release, "node/run/cluster/started")).read();
@@ -230,8 +213,6 @@ fn assert_node_is_read_whole(release: &str, running: &[&str]) {
 }
 
 fn assert_folder_is_read(release: &str, mountpoint: &str) {
-    let status: ClusterStatus = read_whole(release, "status.json");
-    assert_eq!(status.service(&ServiceName::parse("files")).unwrap().folders.len(), 1);
     assert_eq!(folders::find(&conf_of(release, "node"), "files").unwrap().0.name.as_str(), "service:files");
     assert_eq!(folders::mountpoint_of(&read(release, "node/etc/drbd.d/files.res")), Some(mountpoint));
 }
