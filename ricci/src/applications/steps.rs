@@ -137,7 +137,7 @@ fn mark_store(application: &Application, mark: &str) -> Result<()> {
     Ok(atomic_files::write_atomic(&file, mark.as_bytes(), 0o600)?)
 }
 
-/// luci and `ccs` of earlier releases leave the store out, and would hand back no volumes.
+/// A task that an earlier release has stored leaves the store out, and would hand back no volumes.
 fn require_store(conf: Option<&Conf>, application: &Application) -> Result<(), ApiError> {
     let mut all = conf.iter().flat_map(|conf| &conf.services).flat_map(Application::all_of);
     if all.any(|it| it.project == application.project && it.store_path() != application.store_path()) {

@@ -1,4 +1,4 @@
-//! Carries alarms between members, in a corosync group of their own that earlier releases do not join.
+//! Carries alarms between members, in a corosync group of their own.
 //!
 //! A member sends all its alarms when they change and when another member joins. They end when it leaves the group.
 

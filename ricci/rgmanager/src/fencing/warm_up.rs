@@ -3,7 +3,7 @@
 //!
 //! The result never replaces fencing: a node that is off now may be running again by the time it is declared lost. It
 //! only ends the wait with which one of two nodes lets the other fence first. `fast_detection` usually has the
-//! result sooner; this query remains for members of earlier releases, and if `fast_detection` is off.
+//! result sooner; this query remains for clusters with `fast_detection` off.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! How the driver collects evidence: it repeats the engine's prediction, runs the trials that are due, and exchanges the
-//! results in a corosync group of their own, which earlier releases do not join. Nothing runs during a failover.
+//! results in a corosync group of their own. Nothing runs during a failover.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
