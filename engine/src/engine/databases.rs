@@ -6,7 +6,7 @@ use crate::engine::membership::progress::DaemonPhase;
 use crate::engine::{Engine, EngineOutput};
 use crate::message::Message;
 use crate::runner::assignment::LocalQuorum;
-use crate::runner::databases::NodeContext;
+use crate::runner::databases::{DatabaseReport, NodeContext};
 
 impl Engine {
     pub(crate) fn follow_databases(&mut self, now: Time, out: &mut EngineOutput) {
@@ -20,11 +20,11 @@ impl Engine {
             me: self.me,
             conf,
             state,
-            stops: self.stage == DaemonPhase::Cut || quorum == LocalQuorum::No,
+            must_stop: self.stage == DaemonPhase::Cut || quorum == LocalQuorum::No,
             is_leaving: self.departure.is_leaving(),
             is_conf_final: quorum == LocalQuorum::Yes && state.is_some_and(|state| is_newest(state.conf.version)),
         };
-        for (database, news, is_known) in self.databases.follow(here, &mut out.actions) {
+        for DatabaseReport { database, message: news, is_known } in self.databases.follow(here, &mut out.actions) {
             let message = Message::Database { at: now, incarnation: self.incarnation, database, news: Box::new(news) };
             self.offer_report(now, message, is_known, out);
         }

@@ -238,7 +238,20 @@ impl Engine {
         if std::mem::take(&mut self.dirty) {
             out.actions.push(Action::StatusChanged);
         }
+        if cfg!(debug_assertions) {
+            self.check_invariants();
+        }
         out.actions
+    }
+
+    /// Checks this node's own records, which no input can make inconsistent. The simulator runs this after every event;
+    /// the packages do not.
+    fn check_invariants(&self) {
+        if self.stage == DaemonPhase::Ended {
+            return;
+        }
+        self.lease.check_invariants();
+        self.databases.check_invariants();
     }
 
     /// When to send `Event::TimePassed` if no other event occurs first.

@@ -247,7 +247,7 @@ impl ReplicatedState {
             Some(sentence!("a new replica needs a running primary; start the service first"))
         } else if view.record.owner == Some(node) {
             Some(sentence!("{name} is running the primary database; relocate the service to another node first", name))
-        } else if !view.wants_copy(node) {
+        } else if !view.can_host_copy(node) {
             Some(sentence!("{name} cannot run services now; check its status with clustat", name))
         } else if matches!(command, Command::RebuildCopy { .. }) && view.needs_discard(node) {
             Some(sentence!(

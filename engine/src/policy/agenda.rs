@@ -9,6 +9,32 @@ use model::ids::{NodeId, ServiceName, Time};
 use crate::state::dependency::reachable;
 use crate::state::replicated::ReplicatedState;
 
+/// When a service must be examined again: at a time or after a trigger, whichever comes first.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Revisit {
+    pub(crate) at: Option<Time>,
+    pub(crate) trigger: Trigger,
+}
+
+/// What may change the next step of a service. Each variant includes the earlier ones.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Trigger {
+    /// A change of the service, or of one that it depends on or competes with.
+    #[default]
+    OwnChange,
+    /// A change of any service, because the step depends on where the others run.
+    AnyChange,
+    /// The same, for a start on this node that waits until the decisions about other services have been delivered.
+    HeldStart(NodeId),
+    AnyEvent,
+}
+
+impl From<Trigger> for Revisit {
+    fn from(trigger: Trigger) -> Self {
+        Self { at: None, trigger }
+    }
+}
+
 /// The services to examine next.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ServiceQueue {
@@ -48,34 +74,28 @@ impl ServiceQueue {
         self.changed.extend(rivals.map(|rival| rival.service.clone()));
     }
 
-    /// Examine it again next time, even without a change.
-    pub(crate) fn postpone(&mut self, service: &ServiceName) {
-        self.changed.insert(service.clone());
+    /// Notes when a service that has just been examined must be examined again.
+    pub(crate) fn schedule(&mut self, service: &ServiceName, revisit: Revisit) {
+        if let Some(at) = revisit.at {
+            self.due.insert(service.clone(), at);
+        }
+        match revisit.trigger {
+            Trigger::OwnChange => {}
+            Trigger::AnyChange => _ = self.waiting.insert(service.clone()),
+            Trigger::HeldStart(node) => {
+                self.waiting.insert(service.clone());
+                self.held.insert(service.clone(), node);
+            }
+            Trigger::AnyEvent => _ = self.changed.insert(service.clone()),
+        }
     }
 
-    /// Examine it again when any service has changed.
-    pub(crate) fn wait(&mut self, service: &ServiceName) {
-        self.waiting.insert(service.clone());
-    }
-
-    /// Its start on the node waits until the decisions about other services have been delivered.
-    pub(crate) fn hold(&mut self, service: &ServiceName, node: NodeId) {
-        self.wait(service);
-        self.held.insert(service.clone(), node);
-    }
-
-    /// The node of `hold`, unless the service or a related one has changed since.
+    /// The node of `Trigger::HeldStart`, unless the service or a related one has changed since.
     pub(crate) fn take_held(&mut self, service: &ServiceName) -> Option<NodeId> {
         self.held.remove(service)
     }
 
-    /// Examine it again at this time, or earlier if it changes.
-    pub(crate) fn wait_until(&mut self, service: &ServiceName, at: Time) {
-        self.due.insert(service.clone(), at);
-    }
-
-    /// Ends a wait of `wait_until`.
-    pub(crate) fn forget_due(&mut self, service: &ServiceName) {
+    pub(crate) fn cancel_timer(&mut self, service: &ServiceName) {
         self.due.remove(service);
     }
 

@@ -59,7 +59,7 @@ impl ServiceView<'_> {
         let is_pending = |needed| {
             let mut nodes = self.eligible_nodes.iter().filter(|node| is_allowed(self.conf, service, **node));
             let may_start = self.state.services.get(needed).is_some_and(|record| !record.frozen);
-            may_start && nodes.any(|node| self.state.is_copy_coming(self.conf, needed, *node))
+            may_start && nodes.any(|node| self.state.is_copy_worth_awaiting(self.conf, needed, *node))
         };
         service.needs.iter().find(|&needed| is_pending(needed)).cloned().map(Wait::Copies)
     }

@@ -64,7 +64,7 @@ impl ServiceView<'_> {
         // The primary of a node in standby stays until a standby has caught up.
         let awaits_standby = |reason: &Reason| {
             matches!(reason, Reason::Standby { .. })
-                && view.copy_nodes().into_iter().any(|node| view.wants_copy(node))
+                && view.copy_nodes().into_iter().any(|node| view.can_host_copy(node))
                 && !has_successor()
         };
         let hindrance = |to: NodeId, reason: &Reason| {
@@ -164,7 +164,7 @@ impl ServiceView<'_> {
         let is_fit = |node: &NodeId| {
             if *node == roster.primary
                 || Some(*node) == restarts
-                || !view.wants_copy(*node)
+                || !view.can_host_copy(*node)
                 || view.needs_repair(*node)
                 || replication.is_unusable(*node)
                 || (!replication.can_write(*node) && replication.can_write(roster.primary))

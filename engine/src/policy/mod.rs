@@ -8,9 +8,12 @@ mod copies;
 mod databases;
 pub(crate) mod eviction;
 pub(crate) mod fencing;
+mod moves;
 pub(crate) mod next;
+pub(crate) mod node_choice;
 pub(crate) mod obstacles;
 pub(crate) mod plan;
+mod planner;
 pub(crate) mod precedence;
 mod preparation;
 pub(crate) mod rebalance;
@@ -28,7 +31,7 @@ use crate::message::Decision;
 use crate::policy::agenda::ServiceQueue;
 use crate::policy::fencing::plan_fencing;
 use crate::policy::plan::{LocalInputs, PendingDecision, Plan};
-use crate::policy::services::plan_services;
+use crate::policy::planner::plan_services;
 use crate::state::replicated::ReplicatedState;
 
 /// All decisions that are due now, for the cluster and the services in the queue.

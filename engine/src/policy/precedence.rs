@@ -97,7 +97,8 @@ impl Queue<'_, '_> {
         let is_free = matches!(obstacle(state, conf, name, record), None | Some(Reason::DependencyMissing { .. }));
         let is_passing = |node: NodeId, veto: Veto<'_>| match veto {
             Veto::NoCopy(needed) => {
-                state.services.get(needed).is_some_and(|it| !it.frozen) && state.is_copy_coming(conf, needed, node)
+                state.services.get(needed).is_some_and(|it| !it.frozen)
+                    && state.is_copy_worth_awaiting(conf, needed, node)
             }
             _ => false,
         };

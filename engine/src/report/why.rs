@@ -17,8 +17,9 @@ use model::status::{Reason, RequestStatus, ServiceStatus};
 
 use crate::engine::Engine;
 use crate::policy::next::{NextStep, Wait};
+use crate::policy::node_choice::choose_node;
 use crate::policy::precedence::Queue;
-use crate::policy::services::{ServiceView, choose_node};
+use crate::policy::services::ServiceView;
 use crate::runner::assignment::LocalQuorum;
 use crate::state::copies::{CopyState, is_in_domain};
 use crate::state::placement::{Load, eligible_nodes, situation};
@@ -72,7 +73,10 @@ impl Engine {
         let state = self.replicated()?;
         let conf = self.conf()?;
         let load = Load::of(state, conf).with_reachability(&self.connectivity.members);
-        Some(ServiceView::new(state, conf, name, state.services.get(name)?, &eligible_nodes(state)).decide(&load, now))
+        Some(
+            ServiceView::new(state, conf, name, state.services.get(name)?, &eligible_nodes(state))
+                .next_step(&load, now),
+        )
     }
 
     fn quorum_test(&self) -> Test {

@@ -23,6 +23,27 @@ pub(crate) enum CopyTask {
     Keep,
 }
 
+/// Why a service runs on more than one node. Databases have their own rules (`state::databases`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum CopyKind {
+    /// `copies="all"`: the service has no owner, and each node runs all of it.
+    WholeService,
+    /// `__overlap="always"`: the nodes beside the owner run the marked resources.
+    AlwaysReady,
+    /// `<replicated>`: the nodes beside the owner run an instance that is not promoted.
+    Replica,
+}
+
+impl CopyKind {
+    fn of(conf: &Conf, name: &ServiceName) -> Option<Self> {
+        if conf.services_with_copies().contains(name) {
+            return Some(Self::WholeService);
+        }
+        let service = conf.always_ready_services().get(name).and_then(|name| conf.service(name))?;
+        Some(if service.promotes() { Self::Replica } else { Self::AlwaysReady })
+    }
+}
+
 impl ServiceRecord {
     /// For `copies="all"`: the service is started, or is about to be. Copies that a new cluster finds keep running.
     pub(crate) fn wants_copies(&self) -> bool {
@@ -34,44 +55,64 @@ impl ServiceRecord {
 impl ReplicatedState {
     /// What the node does with its copy of a service. `None`: no copy may run there.
     pub(crate) fn copy_task(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> Option<CopyTask> {
-        let is_everywhere = conf.services_with_copies().contains(name);
-        if !is_everywhere && !conf.always_ready_services().contains(name) {
-            return None;
+        let kind = CopyKind::of(conf, name)?;
+        let (service, record, member) = (conf.service(name)?, self.services.get(name)?, self.members.get(&node)?);
+        let is_wanted = match kind {
+            CopyKind::WholeService => self.wants_copy(conf, name, node),
+            CopyKind::AlwaysReady => record.is_in_use() && self.has_room_beside_owner(conf, service, record, node),
+            CopyKind::Replica => {
+                record.wants_replicas(service)
+                    && !self.is_banned(conf, service, node)
+                    && self.has_room_beside_owner(conf, service, record, node)
+            }
+        };
+        if is_wanted {
+            let may_start = self.is_start_due(conf, kind, service, record) && self.allows_start(service, record, node);
+            return Some(if may_start { CopyTask::Start } else { CopyTask::Keep });
         }
-        let record = self.services.get(name)?;
-        let member = self.members.get(&node)?;
-        let promoting = conf.service(name).filter(|service| service.promotes());
-        let is_due =
-            if promoting.is_some() { !self.awaits_fencing(conf, name) } else { record.state == ServiceState::Started };
-        let may_start = is_due && !record.frozen && !self.locked && member.clean && !member.restarting;
-        let needs = conf.service(name).map(|service| service.needs.as_slice()).unwrap_or_default();
-        let has_copy = |needed| self.services.get(needed).is_some_and(|it| it.copies.runs_on(node));
-        let may_start = may_start && needs.iter().all(has_copy);
-        let task = |may_start| Some(if may_start { CopyTask::Start } else { CopyTask::Keep });
-        if !is_everywhere {
-            let exclusive = conf.exclusive_services().iter().any(|other| self.services.on(node).contains(other));
-            let is_in_use = match promoting {
-                Some(service) => record.wants_replicas(service) && !self.is_banned(conf, service, node),
-                None => record.is_in_use(),
-            };
-            let is_wanted = record.owner != Some(node) && is_in_use && self.is_copy_node(conf, name, node);
-            let is_wanted = is_wanted && !needs.iter().any(|needed| self.is_copy_going(conf, needed, node));
-            return task(may_start).filter(|_| is_wanted && !exclusive);
+        // A copy that is no longer wanted stays while its service is frozen, or another one on the node needs it.
+        let stays = kind == CopyKind::WholeService
+            && record.owner.is_none()
+            && ((record.frozen && !member.leaving) || self.is_copy_needed(conf, name, node));
+        stays.then_some(CopyTask::Keep)
+    }
+
+    /// For a service with an owner: whether this other node may run a copy.
+    fn has_room_beside_owner(&self, conf: &Conf, service: &Service, record: &ServiceRecord, node: NodeId) -> bool {
+        record.owner != Some(node)
+            && self.can_host_copy(conf, &service.name, node)
+            && !service.needs.iter().any(|needed| self.is_copy_going(conf, needed, node))
+            && !conf.exclusive_services().iter().any(|other| self.services.on(node).contains(other))
+    }
+
+    /// Whether the service as a whole is far enough for copies to start.
+    fn is_start_due(&self, conf: &Conf, kind: CopyKind, service: &Service, record: &ServiceRecord) -> bool {
+        let is_started = record.state == ServiceState::Started;
+        // Law 2: nothing that may write starts while a lost node is not fenced.
+        let is_safe = || !self.awaits_fencing(conf, &service.name);
+        match kind {
+            CopyKind::AlwaysReady => is_started,
+            // Replicas run before one of them is promoted, so their service need not be started.
+            CopyKind::Replica => is_safe(),
+            CopyKind::WholeService => {
+                (is_started || service.promotes())
+                    && is_safe()
+                    && dependency::missing(self, conf, &service.name).is_none()
+            }
         }
-        if self.wants_copy(conf, name, node) {
-            // Law 2: nothing starts while a lost node is not fenced.
-            return task(
-                may_start && !self.awaits_fencing(conf, name) && dependency::missing(self, conf, name).is_none(),
-            );
-        }
-        let stays = (record.frozen && !member.leaving) || self.is_copy_needed(conf, name, node);
-        task(false).filter(|_| stays && record.owner.is_none())
+    }
+
+    /// Whether the node may start resources of the service, and runs the copies that the service needs.
+    fn allows_start(&self, service: &Service, record: &ServiceRecord, node: NodeId) -> bool {
+        let is_ready = self.members.get(&node).is_some_and(|member| member.clean && !member.restarting);
+        let runs_here = |needed| self.services.get(needed).is_some_and(|it| it.copies.runs_on(node));
+        is_ready && !record.frozen && !self.locked && service.needs.iter().all(runs_here)
     }
 
     /// For `copies="all"`: whether the node should run a copy.
     pub(crate) fn wants_copy(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
         self.services.get(name).is_some_and(ServiceRecord::wants_copies)
-            && self.is_copy_node(conf, name, node)
+            && self.can_host_copy(conf, name, node)
             && !self.lacks_support(conf, name, node)
     }
 
@@ -121,14 +162,19 @@ impl ReplicatedState {
             let condition = unmet_requirement(conf, conf.service(name)?, *node, &Load::of(self, conf))?;
             Some(Reason::Excluded { why: Breach::Unmet(condition).sentence(&node_name(conf, *node)).into() })
         };
-        let mut nodes = self.members.keys().filter(|node| self.is_copy_node(conf, name, **node));
+        let mut nodes = self.members.keys().filter(|node| self.can_host_copy(conf, name, **node));
         nodes.find_map(unmet).unwrap_or(Reason::NoNodeAllowed)
     }
 
-    /// A member in the failover domain that is not leaving and not in standby.
-    pub(super) fn is_copy_node(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
+    /// A member that is not leaving and not in standby.
+    pub(super) fn is_in_service(&self, node: NodeId) -> bool {
         let stays = self.members.get(&node).is_some_and(|member| !member.leaving && !member.goodbye);
-        stays && !self.standby.contains(&node) && is_in_domain(conf, name, node)
+        stays && !self.standby.contains(&node)
+    }
+
+    /// A node of the failover domain that is in service.
+    pub(super) fn can_host_copy(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
+        self.is_in_service(node) && is_in_domain(conf, name, node)
     }
 
     /// Whether the node runs a service that needs its copy. A service that failed to stop does not count: it could
@@ -162,9 +208,9 @@ impl ReplicatedState {
             && self.with_needed(conf, name).into_iter().all(can_start)
     }
 
-    /// Whether a service may wait for a pending copy. A copy that restarts waits for the resources that are prepared for
-    /// a move, and those stop only when their service no longer waits.
-    pub(crate) fn is_copy_coming(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
+    /// Whether the copy is pending, and a wait for it cannot deadlock. A copy that restarts waits for the resources that
+    /// are prepared for a move, and those stop only when their service no longer waits for the copy.
+    pub(crate) fn is_copy_worth_awaiting(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
         let copy = self.services.get(name).and_then(|record| record.copies.nodes.get(&node));
         let is_prepared = |user: &ServiceName| {
             self.services.get(user).is_some_and(|record| record.owner.is_none() && record.copies.is_prepared_on(node))

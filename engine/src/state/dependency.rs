@@ -44,7 +44,7 @@ fn is_down(state: &ReplicatedState, conf: &Conf, name: &ServiceName) -> bool {
     };
     let can_run = |node| {
         !matches!(record.copies.nodes.get(node), Some(CopyState::Failed(_)))
-            && state.is_copy_node(conf, name, *node)
+            && state.can_host_copy(conf, name, *node)
             && state.meets_requirements(conf, service, *node)
     };
     let may_run_unseen = || record.frozen || state.lost.keys().any(|node| is_in_domain(conf, name, *node));

@@ -147,9 +147,11 @@ impl<'a> Load<'a> {
             .any(|needed| self.state.database(self.conf, needed).is_some_and(|it| it.record.owner == Some(node)))
     }
 
-    /// Whether anything was queried since the last call. The results are valid until a service moves.
-    pub(crate) fn take_asked(&self) -> bool {
-        self.asked.take()
+    /// Returns the result of a query, and whether it depends on where other services run.
+    pub(crate) fn trace<T>(&self, query: impl FnOnce() -> T) -> (T, bool) {
+        self.asked.set(false);
+        let result = query();
+        (result, self.asked.get())
     }
 
     /// The services on a node that cannot run alongside this one.

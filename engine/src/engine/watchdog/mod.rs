@@ -4,5 +4,6 @@ mod countdown;
 mod early_start;
 mod lease;
 mod long_lease;
+mod rounds;
 pub(super) mod timers;
 mod witness;

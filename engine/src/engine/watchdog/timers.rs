@@ -13,14 +13,11 @@ use crate::types::WatchdogDevice;
 #[derive(Debug, Clone, Default)]
 pub(in crate::engine) struct Lease {
     pub(in crate::engine) device: Option<WatchdogDevice>,
-    /// When feeding ends. `None`: no member relies on the watchdog.
-    pub(in crate::engine) until: Option<Time>,
-    /// The time from which `until` is computed; `None` for the lease of an earlier daemon.
-    pub(in crate::engine) from: Option<Time>,
-    /// The newest round, and whether it is still under way.
-    pub(in crate::engine) round: Option<(LeaseRound, bool)>,
+    pub(in crate::engine) kind: LeaseKind,
+    /// The newest round; `None` while this node makes no rounds.
+    pub(in crate::engine) round: Option<LeaseRound>,
     /// The number of the newest beat.
-    pub(in crate::engine) number: u64,
+    pub(in crate::engine) last_beat: u64,
     pub(in crate::engine) next_round: Option<Time>,
     /// A daemon that has this node's promise may be running in another partition.
     pub(in crate::engine) is_parted: bool,
@@ -28,11 +25,62 @@ pub(in crate::engine) struct Lease {
     pub(in crate::engine) is_older_than_state: bool,
     /// Members that have confirmed the longer lease for a restart.
     pub(in crate::engine) restart_seen_by: BTreeSet<NodeId>,
-    pub(in crate::engine) is_extended: bool,
+    /// The lease includes the time for a restart of the daemon.
+    pub(in crate::engine) has_restart_time: bool,
     /// What corosync runs with.
     pub(in crate::engine) running: CorosyncTimes,
     pub(in crate::engine) long: LongLease,
     pub(in crate::engine) witness: WitnessRecord,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(in crate::engine) enum LeaseKind {
+    /// No member relies on the watchdog, so it is fed without a limit.
+    #[default]
+    None,
+    /// The lease of an earlier daemon. This one has not made a promise yet.
+    Inherited { until: Time },
+    /// `from`: the time of the last renewal.
+    Own { from: Time, until: Time },
+}
+
+impl LeaseKind {
+    /// When feeding ends.
+    pub(in crate::engine) fn until(self) -> Option<Time> {
+        match self {
+            Self::None => None,
+            Self::Inherited { until } | Self::Own { until, .. } => Some(until),
+        }
+    }
+
+    pub(in crate::engine) fn renewed_at(self) -> Option<Time> {
+        match self {
+            Self::None | Self::Inherited { .. } => None,
+            Self::Own { from, .. } => Some(from),
+        }
+    }
+}
+
+impl Lease {
+    pub(super) fn stop_rounds(&mut self) {
+        self.round = None;
+        self.next_round = None;
+    }
+
+    /// The node has no shared state. Its lease keeps running, but earlier confirmations no longer count.
+    pub(super) fn forget_state(&mut self) {
+        self.is_older_than_state |= self.kind != LeaseKind::None;
+        self.restart_seen_by.clear();
+        self.long.want(0);
+        self.stop_rounds();
+    }
+
+    pub(in crate::engine) fn check_invariants(&self) {
+        assert_eq!(self.round.is_some(), self.next_round.is_some(), "rounds and their timer end together");
+        assert!(self.long.granted_ms <= self.long.wanted_ms, "the lease is longer than the promise");
+        let is_promised = self.round.as_ref().is_some_and(|round| round.promise.is_some());
+        assert!(!is_promised || self.kind.renewed_at().is_some(), "a promise is made without a lease");
+    }
 }
 
 /// What this node needs to judge the vote of a witness.
@@ -84,7 +132,15 @@ pub(in crate::engine) struct LeaseRound {
     pub(in crate::engine) began: Time,
     pub(in crate::engine) ring_seq: u64,
     pub(in crate::engine) promise: Option<WatchdogPromise>,
-    pub(in crate::engine) is_first_beat: bool,
+    pub(in crate::engine) phase: RoundPhase,
+}
+
+/// The beat whose delivery a round waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::engine) enum RoundPhase {
+    FirstBeat,
+    SecondBeat,
+    Complete,
 }
 
 /// The countdowns of this member.

@@ -9,7 +9,7 @@ use model::ids::Time;
 
 use crate::engine::Engine;
 use crate::engine::membership::ring::Ring;
-use crate::engine::watchdog::lease::ROUND_MS;
+use crate::engine::watchdog::rounds::ROUND_MS;
 use crate::engine::watchdog::timers::UnbrokenQuorum;
 use crate::state::fencing::watchdogs::is_majority;
 
@@ -79,13 +79,16 @@ impl Engine {
         if self.lease.witness.split_at.is_some_and(|at| confirmed < at.plus_ms(early_ms)) {
             discount_ms += vote_discount_ms(known_ms, self.lease_length_ms(conf));
         }
-        let lease_from = Time(confirmed.0.saturating_sub(discount_ms)).max(self.lease.from.unwrap_or_default());
+        let lease_from =
+            Time(confirmed.0.saturating_sub(discount_ms)).max(self.lease.kind.renewed_at().unwrap_or_default());
         RoundResult { confirmed, lease_from: self.is_vote_in_time(voted_at, known_ms, conf).then_some(lease_from) }
     }
 
     /// Whether a node that had the vote before this time notices its loss before it counts this node as reset.
     fn is_vote_in_time(&self, voted_at: Time, own_stale_ms: u64, conf: &Conf) -> bool {
-        let (Some(from), Some(device), Some(state)) = (self.lease.from, &self.lease.device, self.replicated()) else {
+        let (Some(from), Some(device), Some(state)) =
+            (self.lease.kind.renewed_at(), &self.lease.device, self.replicated())
+        else {
             return true;
         };
         // A countdown that began while both were in one ring includes an outdated vote that this node has not used.

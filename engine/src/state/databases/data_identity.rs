@@ -83,7 +83,7 @@ impl DatabaseView<'_> {
 
     /// The node whose data is used if an operator gives up the recorded data: the source, or else any in service.
     pub(crate) fn fallback_source(&self) -> Option<NodeId> {
-        self.source().into_iter().chain(self.copy_nodes()).find(|node| self.wants_copy(*node))
+        self.source().into_iter().chain(self.copy_nodes()).find(|node| self.can_host_copy(*node))
     }
 
     /// Whether that node has other data, with which an operator can continue.

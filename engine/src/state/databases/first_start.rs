@@ -122,7 +122,7 @@ impl DatabaseView<'_> {
         if !nodes.iter().all(is_absent) || may_have_data || self.source_without_copy().is_some() {
             return None;
         }
-        self.best_holder().or_else(|| self.fallback_source()).filter(|node| self.wants_copy(*node))
+        self.best_holder().or_else(|| self.fallback_source()).filter(|node| self.can_host_copy(*node))
     }
 
     /// Whether the roster names a copy that an operator has chosen. The source of cluster.conf replaces it only if it lacks the data.

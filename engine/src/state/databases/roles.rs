@@ -30,17 +30,16 @@ impl DatabaseView<'_> {
         }
     }
 
-    /// A member with a copy that is not leaving and not in standby.
-    pub(crate) fn wants_copy(&self, node: NodeId) -> bool {
-        let stays = self.state.members.get(&node).is_some_and(|member| !member.leaving && !member.goodbye);
-        stays && !self.state.standby.contains(&node) && self.is_copy_node(node)
+    /// A node of the failover domain that is in service.
+    pub(crate) fn can_host_copy(&self, node: NodeId) -> bool {
+        self.state.is_in_service(node) && self.is_copy_node(node)
     }
 
     /// Whether a copy in service could not follow this node, because its server has an earlier major version.
     pub(crate) fn strands_a_copy(&self, node: NodeId) -> bool {
         let figures = |node: NodeId| self.replication.reports.get(&node).map(|report| &report.observation.figures);
         let primary = self.replication.roster.as_ref().and_then(|roster| figures(roster.primary));
-        let staying = self.copy_nodes().into_iter().filter(|other| self.wants_copy(*other)).filter_map(figures);
+        let staying = self.copy_nodes().into_iter().filter(|other| self.can_host_copy(*other)).filter_map(figures);
         let mut following = staying.filter(|it| primary.is_none_or(|primary| !it.is_older_than(primary)));
         figures(node).is_some_and(|next| following.any(|it| it.is_older_than(next)))
     }
@@ -86,7 +85,7 @@ impl DatabaseView<'_> {
         }
         let is_dropped =
             has_primary && self.replication.roster.as_ref().is_some_and(|it| !it.acknowledgers.contains(&node));
-        is_dropped || !self.is_wanted() || !self.wants_copy(node) || self.replication.is_unusable(node)
+        is_dropped || !self.is_wanted() || !self.can_host_copy(node) || self.replication.is_unusable(node)
     }
 
     /// Whether the owner's resources must wait: they start after the promotion, and stop after the demotion, so that
@@ -105,7 +104,8 @@ impl DatabaseView<'_> {
 
     /// The standbys that should be up to date.
     fn wanted_standbys(&self, roster: &Roster) -> Vec<NodeId> {
-        let is_wanted = |node: &NodeId| *node != roster.primary && self.wants_copy(*node) && !self.needs_discard(*node);
+        let is_wanted =
+            |node: &NodeId| *node != roster.primary && self.can_host_copy(*node) && !self.needs_discard(*node);
         self.copy_nodes().into_iter().filter(is_wanted).collect()
     }
 
@@ -204,14 +204,14 @@ impl DatabaseView<'_> {
 
     /// A copy that is no longer wanted runs for as long as the others need it.
     fn keeps_running(&self, node: NodeId, needed: &BTreeSet<NodeId>) -> bool {
-        let others_stay = || self.copy_nodes().into_iter().any(|other| self.wants_copy(other));
-        self.wants_copy(node) || (needed.contains(&node) && others_stay())
+        let others_stay = || self.copy_nodes().into_iter().any(|other| self.can_host_copy(other));
+        self.can_host_copy(node) || (needed.contains(&node) && others_stay())
     }
 
     fn role_in_vacancy(&self, node: NodeId) -> Option<(Role, JobPurpose)> {
         let replication = self.replication;
         let Some(roster) = replication.newest() else {
-            return (!self.wants_copy(node)).then_some((Role::Stop, JobPurpose::Stop));
+            return (!self.can_host_copy(node)).then_some((Role::Stop, JobPurpose::Stop));
         };
         let is_going_down = !replication.has_stepped_down(roster.primary);
         if node == roster.primary && is_going_down {
@@ -254,7 +254,8 @@ impl DatabaseView<'_> {
         };
         // A crashed primary must recover and may need a rewind. Commits do not wait for that.
         let previous = (!vacancy.has_crashed).then_some(roster.primary);
-        let is_fit = |node: &NodeId| *node != primary && self.wants_copy(*node) && !self.replication.is_unusable(*node);
+        let is_fit =
+            |node: &NodeId| *node != primary && self.can_host_copy(*node) && !self.replication.is_unusable(*node);
         roster.acknowledgers.iter().copied().chain(previous).filter(is_fit).collect()
     }
 

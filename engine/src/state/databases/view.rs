@@ -181,7 +181,7 @@ impl DatabaseView<'_> {
     /// The members whose reports can still change which copy is promoted.
     fn awaited(&self) -> Vec<NodeId> {
         let mut nodes = self.replication.newest().map(Roster::informants).unwrap_or_default();
-        nodes.extend(self.copy_nodes().into_iter().filter(|node| self.wants_copy(*node)));
+        nodes.extend(self.copy_nodes().into_iter().filter(|node| self.can_host_copy(*node)));
         nodes.into_iter().filter(|node| self.is_pending(*node)).collect()
     }
 
@@ -217,7 +217,7 @@ impl DatabaseView<'_> {
         let awaited = self.names(self.awaited());
         if !awaited.is_empty() {
             // Otherwise all copies stop, and the reports never come.
-            let may_run = self.copy_nodes().into_iter().any(|node| self.wants_copy(node));
+            let may_run = self.copy_nodes().into_iter().any(|node| self.can_host_copy(node));
             return Some(if may_run {
                 DatabaseReason::Reports { nodes: awaited }
             } else {
@@ -257,7 +257,7 @@ impl DatabaseView<'_> {
             Some(DatabaseReason::NewerRecord { .. } | DatabaseReason::MissingCopies { .. }) => {
                 self.replication.best().is_some()
                     || self.replication.best_stray().is_some()
-                    || self.survivor().is_some_and(|node| self.wants_copy(node))
+                    || self.survivor().is_some_and(|node| self.can_host_copy(node))
             }
             _ => false,
         };
