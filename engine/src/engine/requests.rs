@@ -115,11 +115,16 @@ impl Engine {
         joined.state.loses_only_copy(&joined.conf, next).map(|refusal| about_nodes("only-copy", refusal))
     }
 
+    /// Whether this node is the one that makes the cluster's own changes to cluster.conf, and can make one now.
+    pub fn may_offer_conf(&self) -> bool {
+        let is_coordinator = self.replicated().is_some_and(|state| state.coordinator() == Some(self.me));
+        is_coordinator && self.quorum_here() == LocalQuorum::Yes && self.offers.is_empty() && self.newer.is_none()
+    }
+
     /// The version of cluster.conf that this node must offer, to record the data of databases.
     pub fn conf_with_data_ids(&self) -> Option<String> {
-        let joined = self.joined.as_ref().filter(|joined| joined.state.coordinator() == Some(self.me))?;
-        let is_ready = self.quorum_here() == LocalQuorum::Yes && self.offers.is_empty() && self.newer.is_none();
-        if is_ready { joined.state.conf_with_data_ids(&joined.conf) } else { None }
+        let joined = self.joined.as_ref().filter(|_| self.may_offer_conf())?;
+        joined.state.conf_with_data_ids(&joined.conf)
     }
 
     pub(crate) fn handle_stored(

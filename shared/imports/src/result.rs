@@ -1,6 +1,7 @@
 //! The result of an import, and the cluster.conf that its edits create. Independent of the format.
 
 use model::conf::edit::apply_all;
+use model::conf::services::start_guards;
 use model::conf::{Document, Edit, EditError, Severity, load, new_document};
 use model::ids::NodeName;
 use schemars::JsonSchema;
@@ -42,8 +43,8 @@ pub struct ImportedGroup {
     pub autostart: bool,
 }
 
-/// Creates the cluster.conf and reports its errors.
-pub(crate) fn build(name: &str, nodes: &[NodeName], edits: &[Edit], report: &mut Report) -> Option<Document> {
+/// Creates the cluster.conf and reports its errors. Adds the start guards to `edits`.
+pub(crate) fn build(name: &str, nodes: &[NodeName], edits: &mut Vec<Edit>, report: &mut Report) -> Option<Document> {
     let mut refuse = |error: EditError| {
         report.error(
             File::ClusterConf.whole(),
@@ -54,6 +55,7 @@ pub(crate) fn build(name: &str, nodes: &[NodeName], edits: &[Edit], report: &mut
     };
     let mut document = new_document(name, nodes).map_err(&mut refuse).ok()?;
     apply_all(&mut document, edits).map_err(|(_, error)| refuse(error)).ok()?;
+    edits.extend(start_guards::add_in("", &mut document));
     for finding in load(&document.print()).findings {
         if finding.severity == Severity::Error {
             report.error(File::ClusterConf.line(finding.place.line), "not-valid", finding.text, finding.hint);

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use model::conf::cluster::corosync;
+use model::conf::services::start_guards;
+use model::conf::{Document, apply, load_view};
 use model::control_socket::{PutConfResult, Reply, SOCKET_PATH, SocketRequest};
 use model::ids::{NodeName, ServiceName};
 use model::rhel6_text::ServiceState;
@@ -123,8 +125,20 @@ impl ClusterOptions {
         )
     }
 
-    /// The cluster.conf of these options.
+    /// The cluster.conf of these options. A service has a start guard only if `rm` says so, because many tests start a
+    /// second server by hand, and the cluster would otherwise save a version of its own.
     pub fn conf(&self, version: u64) -> String {
+        let text = self.conf_as_written(version);
+        let mut document = Document::parse(&text).0;
+        for service in load_view(&text).iter().flat_map(start_guards::undecided) {
+            // `prepare` reports a text with errors.
+            drop(apply(&mut document, &start_guards::edit(service, false)));
+        }
+        document.print()
+    }
+
+    /// Like `conf`, but leaves the start guards to the cluster.
+    pub fn conf_as_written(&self, version: u64) -> String {
         let mut nodes = String::new();
         let mut devices = String::new();
         for host in 1..=self.hosts {

@@ -16,7 +16,8 @@ pub(super) const ACCEPT: &str = "accept";
 
 /// Removes `accept=` from the arguments that follow the first `skipped`, and returns its losses.
 pub(super) fn take_accepted(words: &mut Vec<String>, skipped: usize) -> Result<BTreeSet<Loss>, CcsError> {
-    let list = |word: &str| word.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case(ACCEPT)).map(|it| it.1.to_owned());
+    let list =
+        |word: &str| word.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case(ACCEPT)).map(|it| it.1.to_owned());
     let given = Vec::from_iter(words.extract_if(skipped.min(words.len()).., |word| list(word).is_some()));
     let lists = Vec::from_iter(given.iter().filter_map(|word| list(word)));
     lists.iter().flat_map(|list| list.split(',')).map(str::trim).filter(|word| !word.is_empty()).map(parse).collect()

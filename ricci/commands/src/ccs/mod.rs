@@ -20,6 +20,7 @@ mod wording;
 use std::process::ExitCode;
 
 use management::wire::api::HostOperationKind;
+use model::conf::services::start_guards;
 use model::conf::{Document, Severity, load};
 use model::status::{Membership, NodeStatus};
 
@@ -212,12 +213,7 @@ fn on_configuration(command: &str, options: &Options) -> Result<String, CcsError
         return Err(CcsError::usage(format!("invalid use of --{command}")));
     };
     let mut edited = edited?;
-    // A file may be meant for RHEL 6, and the deferred commands that luci shows must give exactly its result.
-    if let ("addsubservice", None, false, Some(service)) =
-        (command, &options.file, options.defer, options.words.first())
-    {
-        plans::servers::guard_first_server(service, &document, &mut edited.document)?;
-    }
+    start_guards::add_in(&source.text, &mut edited.document);
     if options.backup {
         target.back_up()?;
     }

@@ -247,21 +247,27 @@ impl Server {
         })
     }
 
-    /// If it has no program of its own: the services that it starts, and that keep running when it stops.
+    /// If it has no program of its own: the services and triggers that it starts, and that keep running when it stops.
     pub async fn outsiders(&self, bus: &mut Bus) -> Result<Vec<String>, BusError> {
-        let mut found = Vec::new();
+        let mut found = BTreeSet::new();
         let groups = self.units.iter().filter(|unit| unit.is_group());
-        let wanted: BTreeSet<&String> = groups.flat_map(|unit| &unit.pulls_in).collect();
-        for name in wanted {
-            if !name.ends_with(".service") || self.unit(name).is_some() || is_needed_by_node(name) {
+        let mut open: Vec<String> = groups.flat_map(|unit| unit.pulls_in.clone()).collect();
+        let mut seen = BTreeSet::new();
+        while let Some(name) = open.pop().filter(|_| seen.len() < UNITS_MAX) {
+            if !can_be_part(&name) || self.unit(&name).is_some() || !seen.insert(name.clone()) {
                 continue;
             }
-            let unit = bus.unit(name).await?;
-            if !unit.is_missing() && (!unit.is_oneshot() || unit.remains_after_exit) {
-                found.push(unit.id);
+            let unit = bus.unit(&name).await?;
+            let lasts = unit.is_service() && (!unit.is_oneshot() || unit.remains_after_exit);
+            if name.ends_with(".target") {
+                // The targets of the distribution, such as network-online.target, serve the whole node.
+                let is_local = ["/etc/", "/usr/local/", "/opt/"].iter().any(|folder| unit.file.starts_with(folder));
+                open.extend(unit.pulls_in.into_iter().filter(|_| is_local));
+            } else if !unit.is_missing() && (lasts || unit.is_trigger()) {
+                found.insert(unit.id);
             }
         }
-        Ok(found)
+        Ok(found.into_iter().collect())
     }
 
     /// The longest time that a transition can take, if its units take turns; `None`: unlimited.

@@ -240,6 +240,14 @@ impl Files {
         }
     }
 
+    /// The text that this node used before `present` was put on its disk: the newest stored version, or `present` itself
+    /// if that is stored.
+    pub fn text_before(&self, present: &ConfDigest) -> Option<String> {
+        let versions = self.versions();
+        let (version, digest) = versions.iter().find(|(_, digest)| digest == present).or(versions.last())?;
+        String::from_utf8(self.version(*version, digest).ok()??).ok()
+    }
+
     fn forget_old_versions(&self, in_force: ConfVersion) {
         let mut old = self.versions();
         // A newer version may be about to become active.

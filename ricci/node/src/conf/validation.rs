@@ -69,18 +69,24 @@ async fn unsuitable_units(next: &LoadedConf, present: Option<&LoadedConf>) -> Ve
     let unsuitable = Box::pin(systemd::unsuitable(&names)).await;
     let configured = next.conf.as_ref().map(servers::all_of).unwrap_or_default();
     let mut findings = Vec::new();
+    for (unit, others) in unsuitable.incomplete {
+        if let Some((_, others)) = next.conf.as_ref().and_then(|conf| servers::left_running(conf, &unit, others))
+            && let Some(place) = new.remove(&unit)
+        {
+            let text = servers::outsiders_fault(&unit, &others).0;
+            let hint = sentence!(
+                "add those units to the service first, or set PartOf={unit} in each of them; if they may keep running \
+                 after a move, set allow_leftovers=1 for the service",
+                unit
+            );
+            findings.push(Finding::new("unit-leaves-others", Severity::Error, place, text, hint));
+        }
+    }
     let mut tell = |unit: &str, rule: &str, text: Sentence, hint: Sentence| {
         if let Some(place) = new.remove(unit) {
             findings.push(Finding::new(rule, Severity::Warning, place, text, hint));
         }
     };
-    for (unit, mut others) in unsuitable.incomplete {
-        others.retain(|other| configured.iter().all(|server| server.unit != *other));
-        if !others.is_empty() {
-            let (text, hint) = servers::outsiders_warning(&unit, &others);
-            tell(&unit, "unit-leaves-others", text, hint);
-        }
-    }
     for (unit, start) in unsuitable.at_boot {
         let text = sentence!(
             "{unit} is enabled at boot on this node, so systemd could start it here while the cluster runs it on \

@@ -1,4 +1,5 @@
-//! What this node does at boot without the cluster: the units and file systems of services that it would start.
+//! What this node does without the cluster: the units and file systems of services that it would start at boot, the
+//! units that nothing guards, and those that it would keep running after a move.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -6,7 +7,7 @@ use std::path::Path;
 use machine::systemd::{self, systemctl};
 use management::health::diagnosis::facts::{ProgramFault, ProgramProblem};
 use model::agents::{mapping, servers};
-use model::conf::services::start_order;
+use model::conf::services::{start_guards, start_order};
 use model::conf::types::{Conf, Node, Resource};
 
 use super::LIMIT;
@@ -24,9 +25,11 @@ pub(super) async fn is_cluster_enabled() -> Option<bool> {
 
 pub(super) async fn started_at_boot(conf: &Conf, node: &Node) -> Vec<ProgramProblem> {
     let services = conf.services.iter().filter(|it| !it.copies && model::placement::is_allowed(conf, it, node.id));
-    let resources: Vec<&Resource> = services.flat_map(start_order::start_order).collect();
-    let units = resources.iter().copied().filter_map(servers::unit_of).collect();
-    let directories: BTreeSet<String> = resources.into_iter().filter_map(exclusive_directory).collect();
+    let names = BTreeSet::from_iter(services.clone().map(|service| &service.name));
+    let mut configured = servers::with_those_of_agents(conf);
+    configured.retain(|it| (it.is_resource || it.can_be_guarded) && it.services.iter().any(|it| names.contains(it)));
+    let units = configured.iter().map(|server| server.unit.clone()).collect();
+    let directories = BTreeSet::from_iter(services.flat_map(start_order::start_order).filter_map(exclusive_directory));
     let fstab = tokio::time::timeout(LIMIT, tokio::fs::read("/etc/fstab"));
     let (enabled, fstab) = tokio::join!(Box::pin(systemd::unsuitable(&units)), fstab);
     let fstab = fstab.ok().and_then(Result::ok).unwrap_or_default();
@@ -40,7 +43,22 @@ pub(super) async fn started_at_boot(conf: &Conf, node: &Node) -> Vec<ProgramProb
         let name = if service.is_some() { start.unit } else { start.enabled };
         ProgramProblem { name, service, fault: ProgramFault::Enabled { quadlet: start.quadlet } }
     });
-    mounts.chain(started).collect()
+    let mut found = Vec::from_iter(mounts.chain(started));
+    configured
+        .retain(|it| it.can_be_guarded && !enabled.missing.contains(&it.unit) && !systemd::is_needed_by_node(&it.unit));
+    for service in start_guards::undecided(conf).into_iter().filter(|_| systemd::is_running()) {
+        let server = configured.iter().find(|server| server.services.contains(&service.name));
+        let service = Some(service.name.clone());
+        // A start at boot has the same remedy.
+        if let Some(server) = server.filter(|_| found.iter().all(|known| known.service != service)) {
+            found.push(ProgramProblem { name: server.unit.clone(), service, fault: ProgramFault::Unguarded });
+        }
+    }
+    found.extend(enabled.incomplete.into_iter().filter_map(|(name, others)| {
+        let (service, others) = servers::left_running(conf, &name, others)?;
+        Some(ProgramProblem { name, service: Some(service), fault: ProgramFault::LeavesUnits { others } })
+    }));
+    found
 }
 
 fn exclusive_directory(resource: &Resource) -> Option<String> {

@@ -58,6 +58,11 @@ async fn serve(options: Options) -> Result<DaemonExit, StartError> {
     let boot = files.boot_id()?;
     let conf = conf_on_disk(&files)?;
     let intents = intents_on_disk(&files)?;
+    let conf_before = if intents.is_some() {
+        files.text_before(&conf.digest).unwrap_or_else(|| conf.text.clone())
+    } else {
+        String::new()
+    };
     let listener =
         socket::bind(&options.socket).map_err(|source| StartError::Socket { path: options.socket.clone(), source })?;
     if take_over::is_set(TakeOverMarker::Release, &options) {
@@ -103,7 +108,7 @@ async fn serve(options: Options) -> Result<DaemonExit, StartError> {
     Box::pin(driver.drive(
         reports,
         watchdog,
-        BootData { node, incarnation, boot, conf, intents, started, is_successor },
+        BootData { node, incarnation, boot, conf, conf_before, intents, started, is_successor },
     ))
     .await
 }

@@ -282,7 +282,7 @@ fn services_are_trees_addressed_by_type_and_number() {
     desk.silent("--addaction web status interval=30");
     desk.silent("--addvm guest migrate=live");
     let services = "\
-service: name=web, autostart=0, recovery=relocate
+service: name=web, autostart=0, recovery=relocate, guard_starts=1
   ip: ref=10.0.0.10
   fs: name=a, device=/dev/sda1, mountpoint=/a, fstype=ext4
   fs: name=b, device=/dev/sdb1, mountpoint=/b, fstype=ext4

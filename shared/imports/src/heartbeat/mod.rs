@@ -134,7 +134,7 @@ pub fn import_with(folder: &Folder, answers: &Answers) -> Import {
     }
     edits.extend(choice.edits);
     edits.extend(answers.settle(&nodes, &mut report));
-    let document = build(cluster_name(&entries), &nodes, &edits, &mut report);
+    let document = build(cluster_name(&entries), &nodes, &mut edits, &mut report);
     report.sort();
     Import { report, document, edits, nodes, groups }
 }
@@ -190,7 +190,7 @@ fn cluster_name(entries: &[Entry]) -> &str {
     settings::find(entries, "cluster").map_or(CLUSTER_NAME, Entry::word)
 }
 
-fn build(name: &str, nodes: &[NodeName], edits: &[Edit], report: &mut Report) -> Option<Document> {
+fn build(name: &str, nodes: &[NodeName], edits: &mut Vec<Edit>, report: &mut Report) -> Option<Document> {
     if nodes.is_empty() {
         let text = "ha.cf lists no nodes, so no cluster.conf can be created";
         report.error(File::HaCf.whole(), "nodes-missing", text, "add a node line that lists the names of all nodes");

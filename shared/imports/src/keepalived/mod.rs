@@ -61,7 +61,7 @@ pub fn import(files: &[NodeFiles], answers: &Answers) -> Import {
     let unfenced = choice.conf.filter(Conf::is_set_up_without_fencing);
     edits.extend(unfenced.zip(intervals_ms.into_iter().min()).map(|(conf, ms)| times::token(&conf, ms)));
     answers.report_unused(whole, &mut report);
-    let document = result::build(CLUSTER_NAME, &nodes, &edits, &mut report);
+    let document = result::build(CLUSTER_NAME, &nodes, &mut edits, &mut report);
     Import { report, document, edits, nodes, groups }
 }
 

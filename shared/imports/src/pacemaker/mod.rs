@@ -127,7 +127,7 @@ pub fn import(input: &Input) -> Import {
         report.error(File::Cib.whole(), "nodes-missing", "the files list no nodes", "add corosync.conf to the import");
         None
     } else {
-        result::build(name, &nodes, &edits, &mut report)
+        result::build(name, &nodes, &mut edits, &mut report)
     };
     report.sort();
     Import { report, document, edits, nodes, groups }

@@ -40,6 +40,8 @@ pub(super) fn of_alarm(node: &NodeName, alarm: &Alarm) -> Option<Sentence> {
 pub(super) fn of_hazard(CheckResult { code, node, .. }: &CheckResult) -> Sentence {
     match code {
         CheckCode::UnitEnabled => sentence!("A reboot of {node} can start a service twice", node),
+        CheckCode::NoStartGuard => sentence!("A package upgrade or a manual start can run a service twice"),
+        CheckCode::LeavesUnits => sentence!("A move can leave a part of a service running on the old node"),
         CheckCode::MountedAtBoot => sentence!("A reboot of {node} can destroy a file system", node),
         CheckCode::NotEnabled => sentence!("{node} cannot take over services after a reboot", node),
         CheckCode::MtuDiffers | CheckCode::LargePacketsLost => sentence!("The network can stall the cluster"),

@@ -7,6 +7,7 @@ pub mod footprint;
 pub mod kinds;
 pub mod mapping;
 pub mod metadata;
+mod packaged_units;
 pub mod packages;
 pub mod programs;
 pub mod sbd;

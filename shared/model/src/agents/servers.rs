@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::mapping::{self, Runner};
-use crate::conf::edit::{AttributeChanges, ResourceSpec, ServiceSpec};
+use super::packaged_units;
 use crate::conf::services::overlap::overlapping;
 use crate::conf::services::start_order::start_order;
 use crate::conf::types::{Conf, Resource, Service};
@@ -19,12 +19,14 @@ pub const GUARD_STARTS: &str = "guard_starts";
 /// The attribute of a service whose processes may outlive a stop.
 pub const ALLOW_LEFTOVERS: &str = "allow_leftovers";
 
-/// A unit that cluster.conf names.
+/// A unit that cluster.conf names, or that starts the same server as one of its agents.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfiguredServer {
     pub unit: String,
     /// The init script, if cluster.conf names that instead.
     pub script: Option<String>,
+    /// `false`: an agent starts the server, and the cluster never starts this unit.
+    pub is_resource: bool,
     pub services: Vec<ServiceName>,
     /// It never runs on a node that does not own its service.
     pub can_be_guarded: bool,
@@ -56,21 +58,38 @@ pub fn units_of(service: &Service) -> Vec<String> {
     start_order(service).into_iter().filter_map(unit_of).collect()
 }
 
+/// The units that are resources.
 pub fn all_of(conf: &Conf) -> Vec<ConfiguredServer> {
+    collect(conf, true, |resource| Vec::from_iter(unit_and_script(resource))).into_values().collect()
+}
+
+/// `all_of`, and the units of the servers that agents start.
+pub fn with_those_of_agents(conf: &Conf) -> Vec<ConfiguredServer> {
+    let mut all = collect(conf, false, |it| packaged_units::of(it).into_iter().map(|unit| (unit, None)).collect());
+    all.extend(all_of(conf).into_iter().map(|server| (server.unit.clone(), server)));
+    all.into_values().collect()
+}
+
+fn collect(
+    conf: &Conf,
+    is_resource: bool,
+    units: fn(&Resource) -> Vec<(String, Option<String>)>,
+) -> BTreeMap<String, ConfiguredServer> {
     let mut all: BTreeMap<String, ConfiguredServer> = BTreeMap::new();
     for service in &conf.services {
-        let overlapping_units = units_of(&overlapping(service));
-        for (unit, script) in start_order(service).into_iter().filter_map(unit_and_script) {
-            let has_one_node = !service.copies && !overlapping_units.contains(&unit);
+        let overlapping_units = Vec::from_iter(start_order(&overlapping(service)).into_iter().flat_map(units));
+        for (unit, script) in start_order(service).into_iter().flat_map(units) {
+            let has_one_node = !service.copies && overlapping_units.iter().all(|(other, _)| *other != unit);
+            let services = Vec::new();
             // Both flags stay true only if they hold for every service of the unit.
-            let new = ConfiguredServer { unit, script, services: Vec::new(), can_be_guarded: true, is_guarded: true };
+            let new = ConfiguredServer { unit, script, is_resource, services, can_be_guarded: true, is_guarded: true };
             let server = all.entry(new.unit.clone()).or_insert(new);
             server.services.push(service.name.clone());
             server.can_be_guarded &= has_one_node;
             server.is_guarded &= has_one_node && service.guards_starts;
         }
     }
-    all.into_values().collect()
+    all
 }
 
 /// How the units begin in which the cluster runs the servers of its replicated databases.
@@ -78,21 +97,8 @@ pub const DATABASE_UNIT_PREFIX: &str = "cluster-database-";
 
 /// A service of this unit that could have a guard, and has none.
 pub fn unguarded_service(conf: &Conf, unit: &str) -> Option<ServiceName> {
-    let server = all_of(conf).into_iter().find(|server| server.unit == unit && server.can_be_guarded)?;
+    let server = with_those_of_agents(conf).into_iter().find(|it| it.unit == unit && it.can_be_guarded)?;
     server.services.into_iter().find(|name| conf.service(name).is_some_and(|service| !service.guards_starts))
-}
-
-/// A service gets its guard with its first unit or script, unless it has set the attribute or runs on all nodes.
-pub fn guard_for(service: &ServiceSpec, next: &[ResourceSpec]) -> AttributeChanges {
-    let is_decided =
-        service.attributes.contains_key(GUARD_STARTS) || service.attributes.get("copies").is_some_and(|it| it == "all");
-    let is_first = !is_decided && !has_server(&service.resources) && has_server(next);
-    is_first.then(|| (GUARD_STARTS.to_owned(), Some("1".to_owned()))).into_iter().collect()
-}
-
-fn has_server(resources: &[ResourceSpec]) -> bool {
-    let is_server = |spec: &ResourceSpec| ["systemd", "script", "samba", "smb"].contains(&spec.kind.as_str());
-    resources.iter().any(|spec| is_server(spec) || has_server(&spec.children))
 }
 
 /// The command that gives a service its guard.
@@ -100,8 +106,18 @@ pub fn guard_command(service: &ServiceName) -> String {
     format!("ccs --setservice {} {GUARD_STARTS}=1", crate::rhel6_text::shell_word(service.bare()))
 }
 
-/// The warning and its remedy for a unit that only groups `others`, which are not its parts.
-pub fn outsiders_warning(unit: &str, others: &[String]) -> (Sentence, Sentence) {
+/// The service of `unit`, and those of the units that it starts which nothing stops when the service moves. `None`:
+/// there are none, or they may run on several nodes.
+pub fn left_running(conf: &Conf, unit: &str, mut others: Vec<String>) -> Option<(ServiceName, Vec<String>)> {
+    let all = all_of(conf);
+    others.retain(|other| all.iter().all(|server| server.unit != *other));
+    let server = all.into_iter().find(|it| it.unit == unit && it.can_be_guarded && !others.is_empty())?;
+    let service = server.services.into_iter().find(|name| conf.service(name).is_some_and(|it| !it.allows_leftovers))?;
+    Some((service, others))
+}
+
+/// The fault and its remedy for a unit that only groups `others`, which are not its parts.
+pub fn outsiders_fault(unit: &str, others: &[String]) -> (Sentence, Sentence) {
     let others = others.join(", ");
     (
         sentence!(

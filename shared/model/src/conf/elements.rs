@@ -357,9 +357,9 @@ const SERVICE: &[Attribute] = &[
         "guard_starts",
         Values::OnOff("1", "0"),
         "With 1, the service's systemd units cannot be started on a node that does not run the service, \
-             whether at boot, by a package or by hand.",
-    )
-    .default("0"),
+             whether at boot, by a package or by hand. The cluster sets it to 1 in each new service that has a \
+             unit, unless you specify 0.",
+    ),
     attribute(
         "require_fencing",
         Values::OnOff("1", "0"),

@@ -319,6 +319,9 @@ pub struct Service {
     /// `guard_starts`: only the cluster starts its units.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub guards_starts: bool,
+    /// `guard_starts="0"`. A service with neither value is older than the rule that adds the guard.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub declines_guard: bool,
     /// `allow_leftovers`: processes of its servers may outlive a stop.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allows_leftovers: bool,
@@ -468,6 +471,7 @@ impl Service {
             priority: 0,
             hard_recovery: false,
             guards_starts: false,
+            declines_guard: false,
             allows_leftovers: false,
             skips_fencing: false,
             files: service_files::FileSet::default(),

@@ -436,6 +436,7 @@ impl Reader<'_> {
             priority: count("priority"),
             hard_recovery: attribute("hardrecovery").is_some_and(is_true),
             guards_starts: attribute(GUARD_STARTS).is_some_and(is_true),
+            declines_guard: attribute(GUARD_STARTS).is_some_and(|text| !text.is_empty() && !is_true(text)),
             allows_leftovers: attribute(ALLOW_LEFTOVERS).is_some_and(is_true),
             // Any other word keeps the fencing.
             skips_fencing: attribute(REQUIRE_FENCING)

@@ -69,6 +69,10 @@ pub enum CheckCode {
     Clients,
     FenceDevice,
     UnitEnabled,
+    /// A service has no start guard, and nobody has chosen that.
+    NoStartGuard,
+    /// A unit starts others that do not stop with it.
+    LeavesUnits,
     MountedAtBoot,
     NotEnabled,
     MtuDiffers,
@@ -149,6 +153,8 @@ const TABLE: [CheckRow; CheckCode::Other as usize + 1] = {
         row(CheckCode::FenceDevice, "fence-device", FenceQuery, Failed),
         // A second owner after a boot can destroy data.
         row(CheckCode::UnitEnabled, "unit-enabled", Hazards, Failed),
+        quiet(row(CheckCode::NoStartGuard, "no-start-guard", Hazards, Differs)),
+        row(CheckCode::LeavesUnits, "leaves-units", Hazards, Failed),
         row(CheckCode::MountedAtBoot, "mounted-at-boot", Hazards, Failed),
         quiet(row(CheckCode::NotEnabled, "not-enabled", Hazards, Differs)),
         quiet(row(CheckCode::MtuDiffers, "mtu-differs", Hazards, Differs)),

@@ -8,7 +8,7 @@ use management::setup::probe_port;
 use management::setup::review::{self, Finding, error, unchecked, warning};
 use management::wire::servers::{Login, Profile, ServerFacts, Settings};
 use model::agents::footprint::{FootprintItem, is_on_device, things};
-use model::agents::servers::{self, outsiders_warning};
+use model::agents::servers::{self, outsiders_fault};
 use model::conf::services;
 use model::conf::services::client_checks::{self, CheckKind};
 use model::conf::services::start_order::start_order;
@@ -140,8 +140,8 @@ fn other_units(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Re
     let staying = hosts.iter().take(1).flat_map(|(_, facts)| facts.profiles()).filter_map(|profile| {
         let mut others = profile.outsiders.clone();
         others.retain(|other| *other != found.unit && !found.further_units.contains(other));
-        let (text, remedy) = outsiders_warning(&profile.unit, &others);
-        (!others.is_empty()).then(|| warning(text, remedy))
+        let (text, remedy) = outsiders_fault(&profile.unit, &others);
+        (!others.is_empty()).then(|| error(text, remedy))
     });
     missing.chain(staying).collect()
 }

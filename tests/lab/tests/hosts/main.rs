@@ -76,6 +76,7 @@ mod services;
 mod setup;
 mod split;
 mod stalls;
+mod start_guards;
 mod support;
 mod take_over;
 mod token;

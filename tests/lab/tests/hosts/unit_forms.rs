@@ -8,17 +8,17 @@ use lab::{Endpoint, LabOptions, wait_for};
 
 use crate::advice::{SOON, follow, no_problem, sh, shows};
 
-const ENABLED: &str = "[Install]|WantedBy=multi-user.target";
+pub(crate) const ENABLED: &str = "[Install]|WantedBy=multi-user.target";
 const WRAPPER: &str = "[Service]|Type=oneshot|RemainAfterExit=yes";
 
-type File = (String, String, u32);
+pub(crate) type File = (String, String, u32);
 
 /// `|` ends a line.
-fn unit(name: &str, lines: &str) -> File {
+pub(crate) fn unit(name: &str, lines: &str) -> File {
     (format!("/etc/systemd/system/{name}"), lines.replace('|', "\n") + "\n", 0o644)
 }
 
-fn sleeper(number: u32) -> String {
+pub(crate) fn sleeper(number: u32) -> String {
     format!("[Service]|ExecStart=/bin/sleep {number}")
 }
 
@@ -37,7 +37,7 @@ fn name(program: &str) -> &str {
     program.rsplit('/').next().unwrap().split('.').next().unwrap()
 }
 
-fn options(programs: &[&str], files: Vec<File>) -> ClusterOptions {
+pub(crate) fn options(programs: &[&str], files: Vec<File>) -> ClusterOptions {
     let service = |program: &&str| {
         let (name, resource) = (name(program), if program.starts_with('/') { "script file" } else { "systemd unit" });
         format!("<service name='{name}' autostart='0'><{resource}='{program}' name='{name}'/></service>")
@@ -45,7 +45,7 @@ fn options(programs: &[&str], files: Vec<File>) -> ClusterOptions {
     ClusterOptions { rm: programs.iter().map(service).collect(), files, token_ms: 10_000, ..ClusterOptions::web(2) }
 }
 
-fn joined(cluster: &Cluster) {
+pub(crate) fn joined(cluster: &Cluster) {
     (1..=2).for_each(|host| cluster.wait_members(host, &[1, 2], SOON * 2).unwrap());
 }
 
@@ -55,15 +55,15 @@ fn enable(cluster: &Cluster, programs: &[&str]) {
 }
 
 /// The output of a line that may fail.
-fn said(cluster: &Cluster, host: usize, line: &str) -> String {
+pub(crate) fn said(cluster: &Cluster, host: usize, line: &str) -> String {
     let done = cluster.lab.sh(Endpoint::Host(host), line).unwrap();
     done.stdout + &done.stderr
 }
 
 /// The numbers of the servers on a host.
-const NUMBERS: &str = "echo =$(pgrep -af '^/bin/sleep 7' | cut -d' ' -f3 | sort)=";
+pub(crate) const NUMBERS: &str = "echo =$(pgrep -af '^/bin/sleep 7' | cut -d' ' -f3 | sort)=";
 
-fn runs(cluster: &Cluster, host: usize, numbers: &str) {
+pub(crate) fn runs(cluster: &Cluster, host: usize, numbers: &str) {
     shows(cluster, host, NUMBERS, &format!("={numbers}="));
 }
 

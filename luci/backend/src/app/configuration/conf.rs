@@ -8,7 +8,7 @@ use std::time::Duration;
 use management::wire::api::{ConfAccepted, ProblemCode, PutConf};
 use model::conf::check::services::{data, without_fencing};
 use model::conf::edit::{self, Edit, EditError};
-use model::conf::services::data_id;
+use model::conf::services::{data_id, start_guards};
 use model::conf::types::Conf;
 use model::conf::{self, LoadedConf};
 use model::ids::{ConfDigest, ConfVersion, NodeName};
@@ -125,6 +125,7 @@ impl ConfChange<'_> {
             return Err(moved(base, &current.stored));
         }
         let edited = data_id::keep(&current.stored.text, &edit(&current)?);
+        let edited = start_guards::add(&current.stored.text, &edited);
         let text = app.seal(self.cluster, &current.stored.text, &edited).await?.text;
         let loaded = conf::load(&text);
         let digest = conf::digest(&text);

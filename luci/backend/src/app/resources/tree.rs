@@ -5,7 +5,6 @@ use std::fmt;
 use std::str::FromStr;
 
 use model::agents::mapping;
-use model::agents::servers::guard_for;
 use model::conf::edit::{AttributeChanges, Attributes, Edit, ResourceSpec};
 use model::conf::services;
 use model::ids::ServiceName;
@@ -219,9 +218,7 @@ pub fn edit(
     let (mut tree, checks) = client_checks::split(&current.loaded.document, service)?;
     change(&mut tree)?;
     tree.extend(checks);
-    let before = model::conf::edit::ServiceSpec::read(&current.loaded.document, service);
-    let attributes = before.map_or_else(AttributeChanges::new, |before| guard_for(&before, &tree));
-    Ok(Edit::SetService { name: service.clone(), attributes, resources: Some(tree) })
+    Ok(Edit::SetService { name: service.clone(), attributes: AttributeChanges::new(), resources: Some(tree) })
 }
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 use backend::app::resources::{ResourceInput, tree};
 use backend::app::{App, AppError, FieldError};
 use model::agents::mapping;
-use model::agents::servers::guard_for;
 use model::conf::edit::{DomainSpec, Edit, ResourceSpec, ServiceSpec};
 use model::sentence;
 use views::resources::fields::ISOLATION;
@@ -44,8 +43,6 @@ pub(in crate::http::services) async fn edits(
     }
     let mut resources = below(outline, "", &mut edits);
     resources.append(&mut service.resources);
-    let guard = guard_for(&service, &resources);
-    service.attributes.extend(guard.into_iter().filter_map(|(name, value)| Some((name, value?))));
     edits.push(Edit::AddService { service: ServiceSpec { resources, ..service } });
     Ok(edits)
 }

@@ -129,7 +129,8 @@ mod tests {
 
     fn assert_takes_all_keys<T: DeserializeOwned + std::fmt::Debug>(command: &str, initial: Value) {
         let option = TOPICS.iter().flat_map(|topic| topic.options).find(|it| it.long == Some(command)).unwrap();
-        let names = Vec::from_iter(keys::keys_of(option, &[]).into_iter().map(|key| key.name).filter(|name| *name != "accept"));
+        let names =
+            Vec::from_iter(keys::keys_of(option, &[]).into_iter().map(|key| key.name).filter(|name| *name != "accept"));
         let words = Vec::from_iter(names.iter().map(|name| format!("{name}=<{name}>")));
         let input: T = procedure_input(&words, initial).unwrap_or_else(|error| panic!("{command}: {}", error.text));
         assert!(!names.is_empty());

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use model::conf::changes::declared;
 use model::conf::secrets::masking::MASK;
 use model::conf::secrets::sealed;
-use model::conf::services::data_id;
+use model::conf::services::{data_id, start_guards};
 use model::conf::{Document, Edit, apply};
 use model::ids::ConfVersion;
 
@@ -58,6 +58,7 @@ fn change(
     let mut next = next(&present)?;
     keep_references(target, &present, &mut next);
     data_id::keep_in(&present, &mut next);
+    start_guards::add_in(&source.text, &mut next);
     if declared::is_same(&present, &next) {
         return Ok(NO_CHANGE.to_owned());
     }

@@ -10,6 +10,7 @@ use management::wire::api::{
     AgentSummary, HostOperationKind, NodeReport, Secret, SecretNames, StartCluster, StopCluster,
 };
 use model::conf::secrets::sealed;
+use model::conf::services::start_guards;
 use model::conf::{Document, Edit, agent_validation, apply, digest};
 use model::ids::ConfVersion;
 
@@ -109,9 +110,10 @@ impl<'a> Hosts<'a> {
 
     /// `--checkconf`: whether all nodes have this text.
     pub(super) fn compare(&self, text: &str, near: Option<&str>) -> Result<String, CcsError> {
-        let wanted = digest(text);
+        // The cluster has added start guards to a file that lacks them.
+        let forms = |present: &str| [digest(text), digest(&start_guards::add(present, text))];
         each(&self.nodes(text, near), |host| match host_conf(&self.open(host)?)? {
-            Some(present) if present.digest == wanted => Ok(()),
+            Some(present) if forms(&present.text).contains(&present.digest) => Ok(()),
             Some(present) => {
                 Err(CcsError::new(format!("Node: {host} does not match (it has version {})", present.version)))
             }

@@ -4,6 +4,7 @@
 use management::health::diagnosis::repair::{RepairNode, RepairResult};
 use management::wire::api::{CorosyncKey, HostOperationKind, NodeReport, ProblemCode};
 use model::conf::secrets::sealed;
+use model::conf::services::start_guards;
 use model::conf::{Document, digest};
 use model::ids::ConfVersion;
 use model::status::ClusterStatus;
@@ -39,22 +40,22 @@ impl Hosts<'_> {
     /// `--sync -f FILE`: copies a file and the key of the cluster to all nodes that it names.
     pub(in crate::ccs) fn sync_text(&self, text: &str) -> Result<(), CcsError> {
         let hosts = self.nodes(text, None);
-        match self.key_of(&hosts)? {
-            Some(key) => self.distribute(&SyncPayload { text, key, host: None, active: false }, &hosts),
-            None => each(&hosts, |host| self.open(host).map(drop)),
-        }
+        let Some(leader) = self.leader_of(&hosts) else { return each(&hosts, |host| self.open(host).map(drop)) };
+        let key = leader.fetch(calls::MAKE_COROSYNC_KEY, &())?;
+        // Stopped nodes must get the same text as a running cluster makes of the file.
+        let text = start_guards::add(&host_conf(&leader)?.map(|conf| conf.text).unwrap_or_default(), text);
+        self.distribute(&SyncPayload { text: &text, key, host: None, active: false }, &hosts)
     }
 
-    /// The key of the quorate cluster on these hosts, else of one on which rgmanager runs, else of the first host, which
-    /// generates one if it has none. `None` if no host responds.
-    fn key_of(&self, hosts: &[String]) -> Result<Option<CorosyncKey>, CcsError> {
+    /// The host whose key counts: a member of a quorate cluster, else one on which rgmanager runs, else the first one,
+    /// which generates a key if it has none. `None` if no host responds.
+    fn leader_of(&self, hosts: &[String]) -> Option<NodeConnection> {
         let ranked = hosts.iter().filter_map(|host| {
             let remote = self.open(host).ok()?;
             let report: NodeReport = remote.fetch(calls::NODE, &()).ok()?;
             Some(((quorate_status(&remote).is_none(), !report.rgmanager.running), remote))
         });
-        let best = ranked.min_by_key(|(rank, _)| *rank);
-        best.map(|(_, remote)| remote.fetch(calls::MAKE_COROSYNC_KEY, &())).transpose()
+        ranked.min_by_key(|(rank, _)| *rank).map(|(_, remote)| remote)
     }
 
     /// Members of a quorate cluster come first: if they refuse, the source may be the node that is wrong.

@@ -183,7 +183,11 @@ fn add_from_template(options: &Options, host: NodeConnection, words: &[String]) 
     let nodes = Nodes::of_host(options, host)?.without_draft()?;
     let review = block_on(async { templates::review(&nodes, &wanted, &nodes.conf().await?).await })?;
     review.details().iter().for_each(|(label, value)| print(&format!("{label}: {value}\n")));
-    wording::findings(options, &review.findings, review.lacks_files_source.then_some("The option is: files_from=NODE"))?;
+    wording::findings(
+        options,
+        &review.findings,
+        review.lacks_files_source.then_some("The option is: files_from=NODE"),
+    )?;
     if !review.proposed_files.is_empty() {
         print(&format!(
             "To synchronize those files: {} --syncfiles {}\n",

@@ -1,9 +1,6 @@
-//! `--lsservers`, and the guard that a service gets with its first unit or script.
+//! `--lsservers`.
 
-use model::agents::servers::guard_for;
-use model::conf::Document;
-use model::conf::edit::{Edit, ServiceSpec, apply};
-use model::ids::{NodeName, ServiceName};
+use model::ids::NodeName;
 use procedures::Cluster as _;
 use procedures::templates::running_servers;
 use serde_json::json;
@@ -40,14 +37,4 @@ pub(in crate::ccs) fn list(options: &Options, host: NodeConnection, words: &[Str
     }
     Ok(text
         + &format!("To protect one: {ccs} --addfromtemplate NAME template=systemd unit=UNIT address=ADDRESS/PREFIX\n"))
-}
-
-pub(in crate::ccs) fn guard_first_server(name: &str, before: &Document, after: &mut Document) -> Result<(), CcsError> {
-    let name = ServiceName::parse(name);
-    let Some((old, new)) = ServiceSpec::read(before, &name).zip(ServiceSpec::read(after, &name)) else { return Ok(()) };
-    let attributes = guard_for(&old, &new.resources);
-    if attributes.is_empty() {
-        return Ok(());
-    }
-    Ok(apply(after, &Edit::SetService { name, attributes, resources: None })?)
 }

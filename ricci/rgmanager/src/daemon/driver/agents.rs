@@ -27,7 +27,8 @@ pub(super) struct Agents {
     pub(super) runs: Runs,
     pub(super) started: StartRecords,
     pub(super) times: Times,
-    /// Runs that wait for the timeouts of their agent, for the stop of a drill, or for the files of their service.
+    /// Runs that wait for the timeouts of their agent, for the stop of a drill or of stray units, or for the files of
+    /// their service.
     pub(super) untimed: Vec<(RunId, Box<Run>)>,
     /// The engine has requested to join: agent runs are no longer first checks.
     pub(super) probed: bool,
@@ -51,6 +52,7 @@ impl Driver {
         let is_drilled = self.agents.drilled.as_ref() == Some(&run.service);
         if is_drilled
             || (self.agents.probed && self.agents.times.is_pending(&run.resource))
+            || self.waits_for_strays(&run)
             || self.waits_for_files(id, &run)
         {
             self.agents.untimed.push((id, run));

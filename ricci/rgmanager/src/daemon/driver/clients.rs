@@ -88,9 +88,9 @@ impl Driver {
                 drop(reply.send(conf));
             }
             Question::PutConf { text, origin, despite_agents, reply } => {
-                self.validate(text, origin, despite_agents, reply);
+                self.validate(&text, origin, despite_agents, reply);
             }
-            Question::CheckConf { text, reply } => self.check(text, reply),
+            Question::CheckConf { text, reply } => self.check(&text, reply),
             Question::Explain { service, reply } => {
                 drop(reply.send(self.engine.explain(self.clock.now(), &service)));
             }
@@ -185,6 +185,7 @@ impl Driver {
         self.watched.follow(&status, &self.options.places.servers);
         self.alarms.complete(&mut status);
         self.follow_permits(&status);
+        self.answer_stop_queries();
         for event in self.client_checks.complete(&mut status) {
             self.recover_unless_planned(event, &status);
         }

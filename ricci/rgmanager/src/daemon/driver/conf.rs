@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use engine::{ConfText, Event};
 use model::conf::changes::handover;
 use model::conf::cluster::links;
+use model::conf::services::start_guards;
 use model::conf::types::Conf;
 use model::conf::{Finding, Severity, agent_validation};
 use model::control_socket::PutConfResult;
@@ -23,7 +24,7 @@ use crate::daemon::log;
 use crate::membership::qdevice;
 use crate::resources::address::probe;
 
-/// The pause before a version that records the data of databases is offered again.
+/// The pause before a version of `complete_conf` is offered again.
 const RECORD_RETRY: Duration = Duration::from_secs(30);
 
 /// The active configuration; empty before the engine has booted.
@@ -37,8 +38,12 @@ pub(super) struct ActiveConf {
     pub(super) qdevice_outdated: bool,
     /// It still runs with old settings, because quorum depended on its vote.
     qdevice_postponed: Arc<AtomicBool>,
-    /// Until then, this node does not repeat its offer of a version with data IDs.
+    /// Until then, this node does not repeat its offer of a version with data IDs or start guards.
     pub(super) record_due: Option<Instant>,
+    /// An earlier text, until the services that were added since then are known to have their start guards.
+    pub(super) before_guards: Option<String>,
+    /// The engine has had the shared state.
+    has_joined: bool,
 }
 
 impl ActiveConf {
@@ -62,7 +67,8 @@ pub(super) struct ValidatedConf {
 impl Driver {
     /// Applies a configuration to the adapters.
     pub(super) fn use_conf(&mut self, text: &ConfText) {
-        self.conf.text = Some(text.clone());
+        let before = self.conf.text.replace(text.clone());
+        self.conf.before_guards = self.conf.before_guards.take().or(before.map(|conf| conf.text));
         self.conf.record_due = None;
         let Some(conf) = model::conf::load_view(&text.text) else { return };
         let conf = Arc::new(conf);
@@ -176,23 +182,50 @@ impl Driver {
         }
     }
 
-    /// Saves the IDs of new data in cluster.conf. No resource changes, so no agent is asked.
-    pub(super) fn record_data_ids(&mut self) {
+    /// Saves the IDs of new data in cluster.conf, and the start guards of services that have arrived without them. No
+    /// resource changes, so no agent is asked.
+    pub(super) fn complete_conf(&mut self) {
         self.conf.record_due.take_if(|due| *due <= Instant::now());
         if self.conf.record_due.is_some() {
             return;
         }
-        let Some(text) = self.engine.conf_with_data_ids() else { return };
+        let with_guards = self.conf_with_guards().map(|text| (text, "start guards of new services"));
+        let next = with_guards.or_else(|| Some((self.engine.conf_with_data_ids()?, "new data of a database")));
+        let Some((text, origin)) = next else { return };
         self.conf.record_due = Some(Instant::now() + RECORD_RETRY);
         let (reply, answer) = oneshot::channel();
         self.tasks.spawn(async move {
             if let Ok(PutConfResult::Refused { findings }) = answer.await {
                 let causes = Vec::from_iter(findings.iter().map(|finding| finding.text.to_string()));
-                tracing::warn!("cannot record the data of a database in cluster.conf: {}", causes.join("; "));
+                tracing::warn!("cannot record {origin} in cluster.conf: {}", causes.join("; "));
             }
         });
         let offer = self.clients.waiting.for_offer(reply, Vec::new());
-        self.happen(Event::ConfOffered { offer, text, origin: "new data of a database".to_owned() });
+        self.happen(Event::ConfOffered { offer, text, origin: origin.to_owned() });
+    }
+
+    /// For a file that was put on the disks, or that a member with an earlier release has accepted.
+    fn conf_with_guards(&mut self) -> Option<String> {
+        let state = self.engine.replicated().filter(|state| !state.is_alone)?;
+        // Services that were placed before this node came are not new to the cluster.
+        if !std::mem::replace(&mut self.conf.has_joined, true) && state.decided > 0 {
+            self.conf.before_guards = None;
+        }
+        let before = self.conf.before_guards.as_ref()?;
+        if state.coordinator() != Some(self.replication.me) || !machine::systemd::is_running() {
+            self.conf.before_guards = None;
+            return None;
+        }
+        if !self.engine.may_offer_conf() {
+            return None;
+        }
+        let text = start_guards::successor(before, &state.conf.text, state.conf.version);
+        self.conf.before_guards.take_if(|_| text.is_none());
+        text
+    }
+
+    fn with_guards(&self, text: &str) -> String {
+        start_guards::add(self.conf.text.as_ref().map_or("", |present| &present.text), text)
     }
 
     /// What the agents and the network say about a new configuration.
@@ -224,7 +257,8 @@ impl Driver {
     }
 
     /// The findings of `validate`, without a change.
-    pub(super) fn check(&mut self, text: String, reply: oneshot::Sender<Vec<Finding>>) {
+    pub(super) fn check(&mut self, text: &str, reply: oneshot::Sender<Vec<Finding>>) {
+        let text = self.with_guards(text);
         let mut refused = self.refused_while_running(&text);
         refused.extend(model::conf::load_view(&text).and_then(|next| self.engine.refuse_loss_of_copy(&next)));
         let asked = self.ask_outside(text);
@@ -234,11 +268,12 @@ impl Driver {
     /// Has the agents validate a new configuration before it is sent to the other members.
     pub(super) fn validate(
         &mut self,
-        text: String,
+        text: &str,
         origin: String,
         despite_agents: bool,
         reply: oneshot::Sender<PutConfResult>,
     ) {
+        let text = self.with_guards(text);
         let done = self.beside.clone();
         let ring_seq = self.connection.ring_seq();
         let asked = self.ask_outside(text.clone());

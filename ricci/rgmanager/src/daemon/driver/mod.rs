@@ -21,6 +21,7 @@ mod servers;
 mod service_files;
 mod shutdown;
 mod stalls;
+mod stray_units;
 mod watchdog;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -100,6 +101,8 @@ pub(crate) struct BootData {
     pub(crate) incarnation: Incarnation,
     pub(crate) boot: BootId,
     pub(crate) conf: ConfText,
+    /// The cluster.conf that this node last ran with; empty if it never was a member.
+    pub(crate) conf_before: String,
     pub(crate) intents: Option<Intents>,
     pub(crate) started: BTreeMap<ServiceName, Vec<Service>>,
     /// The members wait for this daemon, and fence the node unless it joins.
@@ -143,6 +146,7 @@ enum BackgroundResult {
     Validated(ValidatedConf),
     /// A client check asks for a recovery. `None`: it has waited for planned work.
     ClientsUnserved(Option<Box<servers::UnplannedFailure>>),
+    Strays(stray_units::StrayEvent),
     /// The token is overdue: a member may have failed.
     TokenLate {
         late_ms: u64,
@@ -235,6 +239,7 @@ pub(crate) struct Driver {
     options: Options,
     agents: Agents,
     servers: servers::ServerState,
+    strays: stray_units::StrayUnits,
     files: service_files::ServiceFiles,
     connection: Connection,
     conf: ActiveConf,
@@ -320,6 +325,7 @@ impl Driver {
             replication: Replication::new(Replicas::new(runs.clone(), Some(errand))),
             agents: Agents::new(runs, StartRecords::new(options.places.started.clone())),
             servers: servers::ServerState::default(),
+            strays: stray_units::StrayUnits::default(),
             files: service_files::ServiceFiles::new(watch),
             databases: Databases::new(&options),
             options,
@@ -356,7 +362,7 @@ impl Driver {
         watchdog: Watchdog,
         booted: BootData,
     ) -> Result<DaemonExit, StartError> {
-        let BootData { node, incarnation, boot, conf, intents, started, is_successor } = booted;
+        let BootData { node, incarnation, boot, conf, conf_before, intents, started, is_successor } = booted;
         self.shutdown = Shutdown::new(is_successor);
         self.connection = Connection::new(node);
         self.replication.me = node;
@@ -367,6 +373,7 @@ impl Driver {
         if is_successor {
             self.agents.runs.servers().drop_ins.pause();
         }
+        self.conf.before_guards = Some(conf_before);
         self.use_conf(&conf);
         let late = self.beside.clone();
         self.restore_consensus();
@@ -386,6 +393,7 @@ impl Driver {
         }
         self.alarms.start(node, &self.options, self.watched.appeared(), self.agents.runs.servers());
         self.start_evidence();
+        self.join_stray_group();
         // Its start at boot fails if that of corosync does.
         if self.conf.model.as_ref().is_some_and(|conf| conf.qdevice.is_some()) {
             self.tasks.spawn(qdevice::follow(true));
@@ -411,7 +419,7 @@ impl Driver {
             self.pass_on_leave();
             self.report_watchdog();
             self.report_times();
-            self.record_data_ids();
+            self.complete_conf();
             self.settle();
             self.follow_view();
             self.cancel_overtaken_fencing();
@@ -548,6 +556,7 @@ impl Driver {
                 self.happen(Event::TokenLost { last_token: self.clock.time_of(at) });
             }
             LoopEvent::Beside(BackgroundResult::ClientsUnserved(failure)) => self.take_unserved(failure),
+            LoopEvent::Beside(BackgroundResult::Strays(event)) => self.take_stray_event(event),
             LoopEvent::Beside(BackgroundResult::WatchdogDue) => self.retry_watchdog(),
             LoopEvent::Beside(BackgroundResult::FoundOff(node)) => self.happen(Event::FoundOff { node }),
             LoopEvent::Beside(BackgroundResult::Power { node, method, power, took }) => {

@@ -1,5 +1,5 @@
 //! The driver's part in running systemd units and init scripts: their permits and drop-ins follow the status, and a
-//! recovery by a client check waits for planned work.
+//! recovery by a client check waits for planned work. `stray_units` stops those that have started without the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 
 use engine::{Event, Operation, Run};
 use machine::mutex::lock;
-use machine::systemd::{self, is_needed_by_node};
-use model::agents::servers::{all_of, unit_of, units_of};
+use machine::systemd;
+use model::agents::servers::{unit_of, units_of, with_those_of_agents};
 use model::conf::types::Conf;
 use model::ids::{ServiceName, Time};
 use model::rhel6_text::ServiceState;
@@ -17,18 +17,15 @@ use model::status::{ClusterStatus, Phase};
 use super::{BackgroundResult, Driver};
 use crate::client_checks::REQUEST_AGAIN_MS;
 use crate::resources::units::{permits, planned_work};
-use crate::resources::without_cluster;
 
 /// What the driver keeps about the configured servers.
 #[derive(Default)]
 pub(super) struct ServerState {
     permits: PathBuf,
     /// Only services that have units.
-    units: BTreeMap<ServiceName, Vec<String>>,
+    pub(super) units: BTreeMap<ServiceName, Vec<String>>,
     /// The units of disabled services, which an administrator may start.
     free: BTreeSet<String>,
-    /// Those that were free, until their service has an owner.
-    were_free: BTreeSet<String>,
     /// With `allow_leftovers`. A deleted service stays here, because its stop is yet to come.
     pub(super) with_leftovers: BTreeSet<ServiceName>,
     may_guard: bool,
@@ -53,8 +50,15 @@ impl Driver {
     pub(super) fn follow_servers(&mut self, conf: &Conf) {
         let state = &mut self.servers;
         state.permits.clone_from(&self.options.places.permits);
-        let units = conf.services.iter().map(|service| (service.name.clone(), units_of(service)));
-        state.units = units.filter(|(_, units)| !units.is_empty() && systemd::is_running()).collect();
+        let mut servers = if systemd::is_running() { with_those_of_agents(conf) } else { Vec::new() };
+        servers.retain(|server| server.is_resource || server.is_guarded);
+        state.units.clear();
+        for server in &servers {
+            for service in &server.services {
+                state.units.entry(service.clone()).or_default().push(server.unit.clone());
+            }
+        }
+        self.strays.follow(&servers, &permits::granted(&state.permits));
         state.with_leftovers.retain(|name| conf.service(name).is_none());
         state.with_leftovers.extend(conf.services.iter().filter(|it| it.allows_leftovers).map(|it| it.name.clone()));
         self.agents.runs.servers().drop_ins.follow(conf, state.may_guard);
@@ -72,7 +76,6 @@ impl Driver {
         }
         for unit in state.units.get(&run.service).into_iter().flatten().chain(&own) {
             state.free.remove(unit);
-            state.were_free.remove(unit);
             permits::grant(&state.permits, unit);
         }
     }
@@ -98,7 +101,7 @@ impl Driver {
             if is_free && status.quorum.quorate { &mut disabled } else { &mut enabled }.extend(units());
         }
         state.free = &disabled - &enabled;
-        state.were_free = &(&state.were_free | &state.free) - &owned;
+        self.strays.note_free(&state.free);
         let granted = permits::granted(&state.permits);
         (&running | &state.free).difference(&granted).for_each(|unit| permits::grant(&state.permits, unit));
         granted.difference(&(&owned | &state.free)).for_each(|unit| permits::revoke(&state.permits, unit));
@@ -110,31 +113,7 @@ impl Driver {
         }
         let frozen = status.services.iter().filter(|service| service.frozen).map(|service| service.name.clone());
         *lock(&self.agents.runs.servers().frozen) = frozen.collect();
-        self.stop_freed_units(status);
-    }
-
-    /// An administrator or a package may have started a guarded unit here while its service was disabled.
-    fn stop_freed_units(&mut self, status: &ClusterStatus) {
-        let state = &mut self.servers;
-        for service in status.services.iter().filter(|service| service.owner.is_some()) {
-            for unit in state.units.get(&service.name).into_iter().flatten() {
-                let is_guarded = |conf: &Conf| all_of(conf).iter().any(|it| it.unit == *unit && it.is_guarded);
-                if !state.were_free.remove(unit)
-                    || is_needed_by_node(unit)
-                    || !self.conf.model.as_deref().is_some_and(is_guarded)
-                {
-                    continue;
-                }
-                let runs = self.agents.runs.clone();
-                let unit = unit.clone();
-                let allows_leftovers = state.with_leftovers.contains(&service.name);
-                self.tasks.spawn(async move {
-                    if without_cluster::stop_unit(&runs, &unit, allows_leftovers).await.is_err() {
-                        tracing::error!("cannot stop {unit}, although another node runs its service");
-                    }
-                });
-            }
-        }
+        self.stop_stray_units(status, &owned);
     }
 
     /// Passes the failure of a client check to the engine, unless planned work explains it.
@@ -142,7 +121,8 @@ impl Driver {
         let Event::ClientCheckFailed { service, .. } = &event else { return self.events.push_back(event) };
         let silence =
             self.client_checks.silence(service, self.clock.now()).filter(|silence| *silence < planned_work::LIMIT);
-        let Some((units, silence)) = self.servers.units.get(service).cloned().zip(silence) else {
+        let units = self.conf.model.as_ref().and_then(|conf| conf.service(service)).map(units_of);
+        let Some((units, silence)) = units.filter(|it| !it.is_empty() && systemd::is_running()).zip(silence) else {
             return self.events.push_back(event);
         };
         let last_answer = SystemTime::now() - silence;

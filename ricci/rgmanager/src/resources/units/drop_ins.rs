@@ -80,7 +80,8 @@ impl DropIns {
     }
 
     pub(crate) fn follow(&self, conf: &Conf, may_guard: bool) {
-        let servers = servers::all_of(conf);
+        let mut servers = servers::with_those_of_agents(conf);
+        servers.retain(|server| server.is_resource || server.is_guarded);
         let wanted = Some(DropInSpec { may_guard: may_guard && servers.iter().any(|it| it.is_guarded), servers });
         if self.progress.borrow().wanted != wanted {
             self.progress.send_modify(|progress| {
@@ -92,7 +93,12 @@ impl DropIns {
     }
 
     pub(super) fn has_resource(&self, test: impl Fn(&str) -> bool) -> bool {
-        self.progress.borrow().wanted.iter().flat_map(|wanted| &wanted.servers).any(|server| test(&server.unit))
+        self.progress
+            .borrow()
+            .wanted
+            .iter()
+            .flat_map(|wanted| &wanted.servers)
+            .any(|it| it.is_resource && test(&it.unit))
     }
 
     /// A server has these units. systemd shows some of them only while they run.
@@ -103,7 +109,7 @@ impl DropIns {
     }
 
     /// Waits until systemd has the drop-ins of the active configuration. `lasting_faults` shows what is missing.
-    pub(super) async fn written(&self) {
+    pub(crate) async fn written(&self) {
         self.resume();
         let mut progress = self.progress.subscribe();
         let _ = tokio::time::timeout(ANSWER_WAIT, progress.wait_for(|progress| !progress.is_outdated)).await;
@@ -228,7 +234,7 @@ fn wanted_orders(all: &[(&ConfiguredServer, Server)], later: &BTreeSet<String>) 
     let mut contents = Contents::new();
     // Another script may call systemctl itself, and would then wait for the stop of this daemon.
     let is_run_as_unit = |it: &ConfiguredServer| it.script.as_ref().is_none_or(|script| redirects(Path::new(script)));
-    for (configured, server) in all.iter().filter(|(configured, _)| is_run_as_unit(configured)) {
+    for (configured, server) in all.iter().filter(|(it, _)| it.is_resource && is_run_as_unit(it)) {
         for unit in server.permanent_units() {
             let is_main = unit.id == server.main().id;
             let order = if later.contains(&unit.id) { String::new() } else { format!("Before={OWN_UNIT}\n") };
@@ -312,7 +318,14 @@ mod tests {
 
     fn configured(service: &str, unit: &str) -> ConfiguredServer {
         let services = vec![model::ids::ServiceName::parse(service)];
-        ConfiguredServer { unit: unit.into(), script: None, services, can_be_guarded: true, is_guarded: true }
+        ConfiguredServer {
+            unit: unit.into(),
+            script: None,
+            is_resource: true,
+            services,
+            can_be_guarded: true,
+            is_guarded: true,
+        }
     }
 
     fn server(units: &[&str]) -> Server {

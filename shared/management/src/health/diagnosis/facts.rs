@@ -394,6 +394,12 @@ pub enum ProgramFault {
         /// The file of Podman from which the unit is generated.
         quadlet: Option<String>,
     },
+    /// Nothing keeps systemd from starting the unit of a service on a second node.
+    Unguarded,
+    /// The unit of a service starts these, and they do not stop with it.
+    LeavesUnits {
+        others: Vec<String>,
+    },
     /// The node mounts the file system of a service at boot.
     InFstab {
         /// The mount point, as the file has it.

@@ -19,11 +19,9 @@ pub(super) const LARGE_PACKETS_LOST: &str = CheckCode::LargePacketsLost.row().na
 
 /// Those of working members. Other nodes have a more urgent cause, unless it is their MTU.
 pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
-    let mut causes = Vec::new();
-    for (node, facts) in cluster.known.iter().filter(|(_, facts)| facts.working().is_some()) {
-        causes.extend(facts.lacks.iter().filter_map(|lack| of_lack(node, lack)));
-    }
-    for (node, facts) in cluster.known.iter().filter(|(_, facts)| facts.working().is_some()) {
+    let working = Vec::from_iter(cluster.known.iter().filter(|it| it.1.working().is_some()).cloned());
+    let mut causes = Vec::from_iter(lacks(&working).filter_map(|(node, lack)| of_lack(node, lack)));
+    for (node, facts) in &working {
         // A single failure can be a collision with another query.
         let evidence = facts.status.as_ref().and_then(|status| status.evidence.as_ref());
         let is_confirmed = |device: &&SilentDevice| {
@@ -33,7 +31,7 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
         causes.extend(facts.silent_devices.iter().filter(is_confirmed).map(|device| of_device(node, device)));
     }
     causes.extend(packet_sizes(&cluster.known));
-    causes.extend(not_enabled(&Vec::from_iter(cluster.known.iter().filter(|it| it.1.working().is_some()).cloned())));
+    causes.extend(not_enabled(&working));
     causes.extend(unchecked(cluster));
     causes.extend(removers(&cluster.known).map(|(cause, _)| cause));
     causes.extend(clones(&cluster.known));
@@ -52,11 +50,19 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
 
 /// The causes that rgmanager adds to the status. It gathers only the facts that they need.
 pub fn hazards(members: &[(NodeName, &NodeFacts)]) -> Vec<Hazard> {
-    let lacks = members.iter().flat_map(|(node, facts)| facts.lacks.iter().map(move |lack| (node, lack)));
-    let of_lacks = lacks.filter_map(|(node, lack)| hazard(of_lack(node, lack)?, object_of(lack)));
+    let of_lacks = lacks(members).filter_map(|(node, lack)| hazard(of_lack(node, lack)?, object_of(lack)));
     let others = packet_sizes(members).into_iter().chain(not_enabled(members));
     let of_removers = removers(members).filter_map(|(cause, interface)| hazard(cause, interface));
     of_lacks.chain(of_removers).chain(others.filter_map(|cause| hazard(cause, ""))).collect()
+}
+
+/// A fault of cluster.conf is the same on every node, and is reported for the first one.
+fn lacks<'a>(known: &'a [(NodeName, &NodeFacts)]) -> impl Iterator<Item = (&'a NodeName, &'a ProgramProblem)> {
+    let all = known.iter().flat_map(|(node, facts)| facts.lacks.iter().map(move |lack| (node, lack)));
+    let is_of_conf =
+        |it: &ProgramProblem| matches!(it.fault, ProgramFault::Unguarded | ProgramFault::LeavesUnits { .. });
+    let mut reported = BTreeSet::new();
+    all.filter(move |(_, lack)| !is_of_conf(lack) || reported.insert((&lack.service, object_of(lack))))
 }
 
 /// Each cause with its interface.
@@ -74,6 +80,8 @@ fn hazard(Cause { code, node, problem, advice, command, .. }: Cause, object: &st
 fn object_of(lack: &ProgramProblem) -> &str {
     match lack.fault {
         ProgramFault::Enabled { .. } | ProgramFault::InFstab { .. } => &lack.name,
+        ProgramFault::LeavesUnits { .. } => &lack.name,
+        ProgramFault::Unguarded => lack.service.as_ref().map_or("", ServiceName::as_str),
         ProgramFault::Masked if lack.service.is_none() => &lack.name,
         _ => "",
     }
@@ -124,6 +132,8 @@ fn of_lack(node: &NodeName, ProgramProblem { name, service, fault }: &ProgramPro
             Some(format!("systemctl unmask {}", word(name))),
         ),
         ProgramFault::Enabled { quadlet } => return Some(enabled(node, name, quadlet.as_deref(), service.as_ref())),
+        ProgramFault::Unguarded => return Some(unguarded(node, name, service.as_ref()?)),
+        ProgramFault::LeavesUnits { others } => return Some(leaves_units(node, name, others, service.as_ref()?)),
         ProgramFault::InFstab { field } => return Some(in_fstab(node, name, field)),
         ProgramFault::Unknown => return None,
     };
@@ -146,6 +156,23 @@ fn enabled(node: &NodeName, unit: &str, quadlet: Option<&str>, unguarded: Option
         None => unguarded.map_or_else(|| format!("systemctl disable {}", word(unit)), guard_command),
     };
     Cause::of_node(CheckCode::UnitEnabled.row().name, node, problem).run_on(node, command)
+}
+
+fn unguarded(node: &NodeName, unit: &str, service: &ServiceName) -> Cause {
+    let name = service.bare();
+    let problem = sentence!("{name} has no start guard, so systemd can start {unit} on a second node.", name, unit);
+    Cause::of_node(CheckCode::NoStartGuard.row().name, node, problem).run_on(node, guard_command(service))
+}
+
+fn leaves_units(node: &NodeName, unit: &str, others: &[String], service: &ServiceName) -> Cause {
+    let problem = sentence!(
+        "{unit} starts {others} but does not stop them, so they keep running on the old node after a move.",
+        unit,
+        others = others.join(", ")
+    );
+    let add = |other| format!("ccs --addsubservice {} systemd {}", word(service.bare()), word(format!("unit={other}")));
+    let command = Vec::from_iter(others.iter().map(add)).join(" && ");
+    Cause::of_node(CheckCode::LeavesUnits.row().name, node, problem).run_on(node, command)
 }
 
 fn in_fstab(node: &NodeName, path: &str, field: &str) -> Cause {

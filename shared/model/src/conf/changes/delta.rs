@@ -257,7 +257,10 @@ fn service_attributes(service: &Service) -> Attributes {
         ("depend_mode", service.depend.first().map(|_| if service.depend_hard { "hard" } else { "soft" }.to_owned())),
         ("priority", Some(service.priority.to_string())),
         ("hardrecovery", Some(u8::from(service.hard_recovery).to_string())),
-        ("guard_starts", service.guards_starts.then(|| "1".to_owned())),
+        (
+            "guard_starts",
+            service.guards_starts.then_some("1").or(service.declines_guard.then_some("0")).map(str::to_owned),
+        ),
         ("allow_leftovers", service.allows_leftovers.then(|| "1".to_owned())),
         ("require_fencing", service.skips_fencing.then(|| "0".to_owned())),
         ("files", service_files::write_paths(&service.files.paths)),

@@ -16,6 +16,7 @@ pub mod prerequisites;
 pub mod probe_port;
 pub mod replicated;
 pub mod service_files;
+pub mod start_guards;
 pub mod start_order;
 pub mod tags;
 pub mod without_fencing;
