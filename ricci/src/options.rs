@@ -121,12 +121,6 @@ impl Options {
         if let Some(program) = &self.rgmanager_program {
             return program.clone();
         }
-        installed_program("rgmanager")
+        machine::process::installed_program("rgmanager")
     }
-}
-
-/// Another program of this package: beside ricci, or else in /usr/sbin.
-pub(crate) fn installed_program(name: &str) -> PathBuf {
-    let beside = std::env::current_exe().ok().map(|ricci| ricci.with_file_name(name));
-    beside.filter(|program| program.is_file()).unwrap_or_else(|| PathBuf::from("/usr/sbin").join(name))
 }

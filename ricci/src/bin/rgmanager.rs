@@ -13,6 +13,7 @@ use node::fencing::fence_agents::FenceAgents;
 use node::secrets::Secrets;
 use rgmanager::daemon::log;
 use rgmanager::daemon::startup::{self, DaemonExit, Options, StartError};
+use rgmanager::resources::file_system_check::{read_block, write_block};
 use rgmanager::resources::paths::SystemPaths;
 
 /// The loop runs on the main thread; these do the reading, writing and waiting beside it.
@@ -23,6 +24,8 @@ const SHUTDOWN_PATIENCE: Duration = Duration::from_secs(2);
 const EXIT_CONF_UNUSABLE: u8 = 6;
 /// Makes the unit start a new daemon.
 const EXIT_RESTART: u8 = 7;
+/// For `--read-block`: the device is empty.
+const EXIT_NO_BLOCK: u8 = 3;
 
 /// Resource group manager: runs cluster services on this node.
 #[derive(Parser)]
@@ -52,10 +55,33 @@ struct Arguments {
     /// Close the copy of the watchdog that systemd keeps, unless the node must reset. For the unit.
     #[arg(long, conflicts_with = "leave")]
     release_watchdog: bool,
+    /// Read one block of a device. For the check of a file system.
+    #[arg(long, hide = true)]
+    read_block: Option<PathBuf>,
+    /// Write one block to a new file. For the check of a file system.
+    #[arg(long, hide = true)]
+    write_block: Option<PathBuf>,
+    /// Write one block to an existing file. For the check of a file system.
+    #[arg(long, hide = true)]
+    rewrite_block: Option<PathBuf>,
+}
+
+/// `None`: the arguments ask for no such test.
+#[expect(clippy::print_stderr, reason = "the check reads the error, which does not belong in the log")]
+fn test_block(arguments: &Arguments) -> Option<ExitCode> {
+    let result = match (&arguments.read_block, &arguments.write_block, &arguments.rewrite_block) {
+        (Some(device), ..) => read_block(device).map(|has_block| if has_block { 0 } else { EXIT_NO_BLOCK }),
+        (_, Some(file), _) => write_block(file, true).map(|()| 0),
+        (.., file) => write_block(file.as_ref()?, false).map(|()| 0),
+    };
+    Some(result.inspect_err(|error| eprintln!("{error}")).map_or(ExitCode::FAILURE, ExitCode::from))
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    if let Some(code) = test_block(&arguments) {
+        return code;
+    }
     log::start();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(WORKER_THREADS).enable_all().build();
     let runtime = match runtime {
@@ -112,12 +138,14 @@ fn options(arguments: Arguments) -> Options {
     let ping = sets_addresses.then(|| PathBuf::from("/usr/bin/ping"));
     let fence_agents = FenceAgents::default().with_secrets(secrets.clone()).with_addresses(paths.corosync_dir());
     let unit_guards = arguments.root.join("etc/systemd/system");
+    // An upgrade or a downgrade replaces the file of this program.
+    let rgmanager = PathBuf::from(format!("/proc/{}/exe", std::process::id()));
     Options {
         paths,
         socket: arguments.socket,
         root: arguments.root,
         cgroups,
-        places: SystemPaths { unit_guards, secrets, ping, sets_addresses, ..SystemPaths::default() },
+        places: SystemPaths { rgmanager, unit_guards, secrets, ping, sets_addresses, ..SystemPaths::default() },
         fence_agents,
         sysrq: arguments.sysrq,
         protocol: arguments.protocol,

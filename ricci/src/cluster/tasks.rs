@@ -18,7 +18,6 @@ use crate::clock::now_ms;
 use crate::http::caller::Manager;
 use crate::http::problem::ApiError;
 use crate::http::request_body::JsonBody;
-use crate::options::installed_program;
 
 /// The number of ended tasks that a node keeps, and that of the others.
 const KEPT_MAX: usize = 20;
@@ -104,7 +103,7 @@ pub(crate) async fn continue_here(
     let start = move || {
         let home = app.options.state_dir.display().to_string();
         detach::start(&Start {
-            program: &installed_program("ccs"),
+            program: &machine::process::installed_program("ccs"),
             arguments: &["--retry", &id],
             // With a user of its own, root's commands on this node treat it like a program on another machine.
             environment: &[("HOME", &home), ("SUDO_USER", ""), ("LOGNAME", "ricci")],

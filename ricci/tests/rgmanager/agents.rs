@@ -32,6 +32,7 @@ impl Stage {
         let places = SystemPaths {
             ocf_root: directory.path().join("ocf"),
             systemctl: directory.path().join("systemctl"),
+            rgmanager: env!("CARGO_BIN_EXE_rgmanager").into(),
             unit_drop_ins: directory.path().join("units"),
             unit_guards: directory.path().join("guards"),
             systemd: directory.path().join("systemd"),

@@ -28,7 +28,7 @@ const KERNEL: &str = "lab/kernel";
 /// The distribution whose habits the hosts have. They are made from Debian's packages, and ours are not installed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum HostProfile {
-    /// netplan with systemd-networkd, ufw, needrestart and unattended-upgrades.
+    /// netplan with systemd-networkd, ufw, needrestart, unattended-upgrades and the Rust coreutils.
     Ubuntu,
     /// NetworkManager, firewalld and dnf, without dpkg.
     EnterpriseLinux,

@@ -63,7 +63,7 @@ impl HostProfile {
 
     fn packages(self) -> &'static [&'static str] {
         match self {
-            Self::Ubuntu => &["apparmor", "needrestart", "netplan.io", "ufw", "unattended-upgrades"],
+            Self::Ubuntu => &["apparmor", "needrestart", "netplan.io", "rust-coreutils", "ufw", "unattended-upgrades"],
             Self::EnterpriseLinux => &["createrepo-c", "dnf", "firewalld", "network-manager", "rpm"],
         }
     }

@@ -41,6 +41,12 @@ const KILL_WAIT: Duration = Duration::from_secs(5);
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
 const BUSY_TRIES: u32 = 20;
 
+/// Another program of this package: beside the running one, or else in /usr/sbin.
+pub fn installed_program(name: &str) -> PathBuf {
+    let beside = std::env::current_exe().ok().map(|own| own.with_file_name(name));
+    beside.filter(|program| program.is_file()).unwrap_or_else(|| PathBuf::from("/usr/sbin").join(name))
+}
+
 /// What to run.
 #[derive(Debug)]
 pub struct Program {

@@ -464,7 +464,7 @@ impl AgentsState {
         }
         let (path, arguments) = match spec.action {
             Some(action) => (path, vec![action.into()]),
-            None => file_system_check::command(spec, path),
+            None => file_system_check::command(spec, path, &self.places.rgmanager),
         };
         Ok(Invocation { path, arguments, environment })
     }

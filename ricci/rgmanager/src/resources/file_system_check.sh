@@ -1,10 +1,12 @@
-# The read test (depth 10) and the write test (depth 20) of a mounted file system. $0 is its resource agent.
+# The read test (depth 10) and the write test (depth 20) of a mounted file system. $0 is its resource agent, and $1
+# is rgmanager.
 #
 # The tests of ocf:heartbeat:Filesystem are not used: they read nothing from a network mount, cannot read a device given
 # as LABEL= or UUID=, and fail on a full or read-only file system and on an export with root_squash.
 
 OCF_CHECK_LEVEL=0 "$0" monitor || exit
 export LC_ALL=C
+rgmanager=$1
 directory=$(printf %s "$OCF_RESKEY_directory" | sed 's|/*$||')
 
 fail() {
@@ -19,10 +21,11 @@ try() {
     output=$("$@" 2>&1 >/dev/null) && return
     case $output in
     *"No space left"* | *"quota exceeded"* | *"Permission denied"* | *"not permitted"* | *"File exists"*) return ;;
-    *"Invalid argument"*) return 1 ;;
+    *"Invalid argument"*) return ;;
     # The server exports it read-only.
     *"Read-only file system"*) case $type in nfs* | cifs | smb*) return ;; esac ;;
     esac
+    output=${output% (os error *}
     fail "$text: ${output##*: }"
 }
 
@@ -35,11 +38,11 @@ END
 if [ "${number%:*}" != 0 ]; then
     [ -e "/sys/dev/block/$number" ] || [ ! -d /sys/dev/block ] || fail "the device $device of $directory no longer exists"
     if [ -b "$device" ]; then
-        output=$(dd if="$device" of=/dev/null iflag=direct bs=4096 count=1 status=noxfer 2>&1)
-        case $output in
-        "1+0 "*) ;;
-        dd:*) fail "cannot read the device $device of $directory: $(echo "$output" | sed 's/.*: //; q')" ;;
-        *) fail "the device $device of $directory no longer exists" ;;
+        output=$("$rgmanager" --read-block "$device" 2>&1)
+        case $? in
+        0) ;;
+        3) fail "the device $device of $directory no longer exists" ;;
+        *) fail "cannot read the device $device of $directory: ${output% (os error *}" ;;
         esac
     fi
 fi
@@ -60,18 +63,10 @@ esac
 file=$directory/.writable_test.$(uname -n)
 # On GFS2 the file stays, because creating it locks the top directory for all nodes.
 if [ "$type" = gfs2 ] && [ -f "$file" ] && [ ! -L "$file" ] && [ -O "$file" ]; then
-    mode=notrunc
+    try "cannot write to $directory" "$rgmanager" --rewrite-block "$file"
 else
     rm -f "$file" 2>/dev/null
-    mode=excl
+    try "cannot write to $directory" "$rgmanager" --write-block "$file"
 fi
-write() {
-    try "cannot write to $directory" dd if=/dev/zero of="$file" bs=4096 count=1 status=none "$@"
-}
-# fsync would wait for the writes of other programs, so it is only for file systems without direct I/O.
-write oflag=nofollow,direct conv=$mode || {
-    rm -f "$file"
-    write conv=excl,fsync
-}
 [ "$type" = gfs2 ] || rm -f "$file" 2>/dev/null
 exit 0

@@ -3,7 +3,7 @@
 
 pub mod address;
 pub mod agents;
-mod file_system_check;
+pub mod file_system_check;
 pub mod kernel_events;
 mod migration;
 pub(crate) mod mounts;

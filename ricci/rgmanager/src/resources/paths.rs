@@ -19,6 +19,8 @@ pub const OCF_ROOT: &str = "/usr/lib/ocf";
 pub struct SystemPaths {
     pub ocf_root: PathBuf,
     pub systemctl: PathBuf,
+    /// The program that reads and writes for the tests of file systems.
+    pub rgmanager: PathBuf,
     /// Where systemd reads temporary unit settings.
     pub unit_drop_ins: PathBuf,
     /// Where systemd reads lasting ones.
@@ -48,6 +50,7 @@ impl Default for SystemPaths {
         Self {
             ocf_root: OCF_ROOT.into(),
             systemctl: systemctl::PATH.into(),
+            rgmanager: machine::process::installed_program("rgmanager"),
             unit_drop_ins: "/run/systemd/system".into(),
             unit_guards: "/etc/systemd/system".into(),
             systemd: systemd::SOCKET.into(),

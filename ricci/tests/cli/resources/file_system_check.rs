@@ -7,7 +7,11 @@ use std::process::Command;
 const SCRIPT: &str = r#"
 mount -t tmpfs tmpfs /mnt
 cd /mnt
-mkdir data
+mkdir data bin
+# The dd of the Rust coreutils before 0.11 fails like this, because it does not align its buffer.
+printf '#!/bin/sh\necho "dd: IO error: Invalid input" >&2; exit 1\n' >bin/dd
+chmod 755 bin/dd
+PATH=/mnt/bin:$PATH
 truncate -s 8M disk
 mkfs.ext4 -q -m 0 disk
 export OCF_ROOT=/usr/lib/ocf OCF_RESOURCE_INSTANCE=web.fs.data HA_LOGFACILITY=none OCF_RESKEY_options=errors=remount-ro
@@ -16,7 +20,8 @@ check() {
     printf '%s:' "$1"
     for depth in 10 20; do
         code=0
-        OCF_CHECK_LEVEL=$depth sh -c "$(cat "$check")" $OCF_ROOT/resource.d/heartbeat/Filesystem >output 2>&1 || code=$?
+        OCF_CHECK_LEVEL=$depth sh -c "$(cat "$check")" $OCF_ROOT/resource.d/heartbeat/Filesystem "$rgmanager" \
+            >output 2>&1 || code=$?
         printf ' %s' $code
     done
     echo
@@ -68,8 +73,9 @@ no direct I/O: 0 0
 #[test]
 fn only_faults_that_another_node_can_avoid_fail_the_check() {
     let check = Path::new(env!("CARGO_MANIFEST_DIR")).join("rgmanager/src/resources/file_system_check.sh");
-    let output =
-        Command::new("unshare").args(["--net", "--mount", "sh", "-euc", SCRIPT]).env("check", check).output().unwrap();
+    let mut shell = Command::new("unshare");
+    shell.args(["--net", "--mount", "sh", "-euc", SCRIPT]).env("rgmanager", env!("CARGO_BIN_EXE_rgmanager"));
+    let output = shell.env("check", check).output().unwrap();
     let printed = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
     assert_eq!(printed, (EXPECTED.to_owned(), String::new()));
 }

@@ -28,3 +28,9 @@ cat >/usr/local/sbin/publish-updates <<END
 printf 'deb [trusted=yes] file:/srv/repository/%s ./\n' updates security >/etc/apt/sources.list.d/updates.list
 END
 chmod 755 /usr/local/sbin/publish-updates
+
+# Ubuntu has the Rust coreutils from 25.10 on. Debian 12's are much older: their cp fails at a socket, and their
+# install -d ignores the owner.
+for program in /usr/lib/cargo/bin/coreutils/*; do
+    case ${program##*/} in cp | install) ;; *) ln -s /usr/bin/coreutils "/usr/local/bin/${program##*/}" ;; esac
+done
