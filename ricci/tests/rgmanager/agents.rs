@@ -277,6 +277,18 @@ async fn an_agent_that_vanishes_while_it_runs_is_not_installed_the_next_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn ipaddr2_does_not_test_the_carrier_unless_cluster_conf_says_so() {
+    let mut stage = Stage::new();
+    stage.program("ocf/resource.d/heartbeat/IPaddr2", "echo $OCF_RESKEY_check_link_status");
+    for (given, expected) in [(None, "false"), (Some("true"), "true")] {
+        let parameters = given.map(|value| ("check_link_status".to_owned(), value.to_owned())).into_iter().collect();
+        let runner = Runner::Ocf { provider: "heartbeat".into(), kind: "IPaddr2".into() };
+        let finished = stage.run(RunSpec { runner, parameters, ..spec(Operation::Monitor) }).await;
+        assert_eq!(finished.output.trim(), expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn agent_gets_the_ocf_environment_and_inherits_nothing() {
     let mut stage = Stage::new();
     stage.agent("echo $1; env");

@@ -462,6 +462,10 @@ impl AgentsState {
             let transport = migration::default_transport(parameters, Path::new("/"));
             environment.extend(transport.map(|name| ("OCF_RESKEY_migration_transport".to_owned(), name.to_owned())));
         }
+        // From 4.17 on, the agent fails without a carrier. `link_of` decides that.
+        if kind == "IPaddr2" && !spec.parameters.contains_key("check_link_status") {
+            environment.push(("OCF_RESKEY_check_link_status".to_owned(), "false".to_owned()));
+        }
         let (path, arguments) = match spec.action {
             Some(action) => (path, vec![action.into()]),
             None => file_system_check::command(spec, path, &self.places.rgmanager),

@@ -95,7 +95,7 @@ pub const KINDS: &[ResourceKind] = &[
                 .example("10.0.0.10/24"),
             known("name"),
             known("family"),
-            // Handled by the runner, because no current agent monitors the link.
+            // Handled by the runner, which turns off the test of newer agents.
             known("monitor_link").yes_or_no().effect("The resource fails if the network link is down."),
             NFSLOCK,
             ignored("sleeptime", "the cluster no longer pauses after it removes the IP address from a node")
