@@ -200,6 +200,7 @@ put 644 packaging/firewalld/cluster-witness.xml /usr/lib/firewalld/services/clus
 /usr/lib/systemd/system/ricci.service
 /usr/lib/systemd/system/rgmanager.service
 /usr/lib/systemd/system/corosync.service.d
+/usr/lib/systemd/system/sleep.target.d
 /usr/lib/systemd/system/dlm.service.d
 /usr/lib/systemd/system/drbd@.service.d
 /usr/lib/firewalld/services/ricci.xml

@@ -73,6 +73,7 @@ pub(crate) const PACKAGES: [Package; 5] = [
             ("packaging/needrestart/ricci.conf", "etc/needrestart/conf.d"),
             ("packaging/apt/51ricci-unattended-upgrades", "etc/apt/apt.conf.d"),
             ("packaging/corosync/ricci.conf", "usr/lib/systemd/system/corosync.service.d"),
+            ("packaging/sleep/ricci.conf", "usr/lib/systemd/system/sleep.target.d"),
             ("packaging/dlm/ricci.conf", "usr/lib/systemd/system/dlm.service.d"),
             ("packaging/dlm/fence_dlm", "usr/libexec/ricci"),
             ("packaging/drbd/ricci.conf", "usr/lib/systemd/system/drbd@.service.d"),

@@ -5,4 +5,5 @@ mod admission;
 mod driver;
 pub mod log;
 mod reboot;
+mod sleep;
 pub mod startup;

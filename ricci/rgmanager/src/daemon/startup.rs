@@ -10,9 +10,9 @@ use model::sentence;
 use model::status::{Alarm, AlarmKind};
 use tokio_util::sync::CancellationToken;
 
-use super::admission;
 pub use super::driver::DaemonExit;
 use super::driver::{BootData, Driver, log_devices};
+use super::{admission, sleep};
 use crate::control::socket;
 use crate::fencing::watchdog::Watchdog;
 pub use crate::fencing::watchdog::release as release_watchdog;
@@ -32,7 +32,11 @@ use node::take_over::TakeOverMarker;
 /// Runs the daemon until it exits.
 pub async fn run(options: Options) -> Result<DaemonExit, StartError> {
     let socket = options.socket.clone();
+    let root = options.root.clone();
     let ended = Box::pin(serve(options)).await;
+    if matches!(ended, Ok(DaemonExit::Done(ExitReason::Left))) {
+        sleep::allow(&root);
+    }
     match &ended {
         Ok(DaemonExit::Done(ExitReason::Left | ExitReason::ConfUnusable { .. })) => admission::leave().await,
         // The socket belongs to a running daemon.
@@ -99,6 +103,7 @@ async fn serve(options: Options) -> Result<DaemonExit, StartError> {
     };
     // Before anything can start here: other nodes rely on this record instead of fencing.
     node::clean_leave::clear(&options.socket).map_err(StartError::CleanLeave)?;
+    sleep::forbid(&options.root);
     if let Some(model) = &model {
         FenceAddresses::in_folder(options.paths.corosync_dir()).remember(model);
     }

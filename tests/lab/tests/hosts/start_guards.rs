@@ -2,7 +2,7 @@
 //! server is a `sleep` with a number of its own.
 
 use lab::LabOptions;
-use lab::cluster::{Cluster, ClusterOptions, web_service};
+use lab::cluster::{Cluster, ClusterOptions, RELOAD, web_service};
 
 use crate::advice::{follow, no_problem, sh, shows};
 use crate::unit_forms::{ENABLED, NUMBERS, joined, options, reboot, runs, said, sleeper, unit};
@@ -129,4 +129,35 @@ fn services_from_before_the_rules_keep_running_and_get_a_command() {
     let refusal = sh(cluster, 1, &format!("ccs --addservice other autostart=0 && ! {add} 2>&1"));
     assert!(refusal.contains("helper.service but does not stop them"), "{refusal}");
     sh(cluster, 1, &format!("ccs --setservice other allow_leftovers=1 && {add}"));
+}
+
+#[test]
+fn member_does_not_sleep() {
+    // The hosts share the kernel of the machine, so nothing may reach the real command.
+    let kinds = ["suspend", "hibernate", "hybrid-sleep", "suspend-then-hibernate"];
+    let stand_in =
+        |kind| unit(&format!("systemd-{kind}.service.d/lab.conf"), "[Service]|ExecStart=|ExecStart=touch /run/slept");
+    let cluster = &Cluster::boot(options(&[], kinds.map(stand_in).into())).unwrap();
+    joined(cluster);
+    let commands =
+        sh(cluster, 1, &format!("for it in {}; do systemctl show -p ExecStart systemd-$it; done", kinds.join(" ")));
+    assert!(!commands.contains("systemd-sleep") && commands.matches("/run/slept").count() == 4, "{commands}");
+    // logind looks here whether the kernel can sleep.
+    let pretend = "echo mem >/run/state && nsenter -m -t $(systemctl show --value -p MainPID systemd-logind) \
+                   sh -c 'mount -t tmpfs tmpfs /sys/power && cp /run/state /sys/power'";
+    sh(cluster, 1, &format!("systemctl start systemd-logind && {pretend}"));
+    let can_suspend =
+        "busctl call org.freedesktop.login1 /org/freedesktop/login1 org.freedesktop.login1.Manager CanSuspend";
+
+    sh(cluster, 1, RELOAD);
+    assert!(!sh(cluster, 1, can_suspend).contains("yes"));
+    sh(cluster, 1, "! systemctl suspend");
+    kinds.iter().for_each(|kind| drop(sh(cluster, 1, &format!("! systemctl start {kind}.target"))));
+    sh(cluster, 1, "test ! -e /run/slept");
+
+    joined(cluster);
+    sh(cluster, 1, "systemctl stop rgmanager");
+    assert!(sh(cluster, 1, can_suspend).contains("yes"));
+    sh(cluster, 1, "systemctl suspend");
+    shows(cluster, 1, "test -e /run/slept && echo done", "done");
 }
