@@ -38,7 +38,7 @@ use super::run::{
     OCF_ERR_UNIMPLEMENTED, OCF_NOT_RUNNING, OCF_RUNNING_PROMOTED, OCF_SUCCESS, RunResult, RunSpec, Runner,
 };
 use super::units;
-use super::{file_system_check, migration, mounts, orphaned_agents, overlooked_processes};
+use super::{file_system_check, migration, mounts, orphaned_agents, overlooked_processes, symlinks};
 
 /// Maximum concurrent checks. More would only compete for the processors. A hanging check blocks its slot until its
 /// timeout.
@@ -236,8 +236,12 @@ impl AgentsState {
         let earlier = self.living(&spec);
         let removes_address = self.places.sets_addresses && spec.operation == Operation::Stop;
         let hold = if removes_address { Box::pin(disconnect::before_stop(&spec)).await } else { None };
+        if spec.operation == Operation::Start {
+            symlinks::follow(&spec, true).await;
+        }
         let agent = Box::pin(process::run(program, abort.clone()));
         let ended = Box::pin(mounts::around(&spec, self.cgroups.as_ref(), agent)).await;
+        symlinks::follow(&spec, false).await;
         if let Some(hold) = hold {
             Box::pin(hold.end()).await;
         }

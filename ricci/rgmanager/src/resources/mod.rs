@@ -14,6 +14,7 @@ pub mod paths;
 pub(crate) mod plan;
 pub(crate) mod replicas;
 pub mod run;
+mod symlinks;
 pub(crate) mod timeouts;
 pub mod units;
 pub mod without_cluster;

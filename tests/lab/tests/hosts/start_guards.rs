@@ -161,3 +161,24 @@ fn member_does_not_sleep() {
     sh(cluster, 1, "systemctl suspend");
     shows(cluster, 1, "test -e /run/slept && echo done", "done");
 }
+
+#[test]
+fn link_is_gone_before_cron_starts_after_a_crash() {
+    let link = |name, more| format!("<ocf name='{name}' type='symlink' target='/etc/hostname' {more}/>");
+    let links = link("job", "link='/etc/cron.d/report'") + &link("odd", "link='/srv/a %b*' backup_suffix='.own'");
+    // It stands for cron, which starts long before the node has joined the cluster.
+    let early =
+        format!("[Service]|Type=oneshot|ExecStart=/bin/sh -c 'find /etc/cron.d /srv -type l >/run/seen'|{ENABLED}");
+    let files = vec![unit("early.service", &format!("[Unit]|Before=rgmanager.service|{early}"))];
+    let rm = format!("<service name='report' autostart='0'>{links}</service>");
+    let cluster = &Cluster::boot(ClusterOptions { rm, ..options(&[], files) }).unwrap();
+    joined(cluster);
+    sh(cluster, 1, "mkdir -p /etc/cron.d; echo own >'/srv/a %b*'; echo other >'/srv/a %bc'; systemctl enable early");
+    sh(cluster, 2, "mkdir -p /etc/cron.d; clusvcadm -e report -m node1");
+    sh(cluster, 1, "test -L /etc/cron.d/report && test -L '/srv/a %b*' && touch /run/before");
+    cluster.lab.power_off(1).unwrap();
+    shows(cluster, 2, "readlink /etc/cron.d/report", "/etc/hostname");
+    joined(cluster);
+    assert_eq!(sh(cluster, 1, "test ! -e /run/before && cat /run/seen '/srv/a %b*' '/srv/a %bc'"), "own\nother\n");
+    sh(cluster, 2, "clusvcadm -d report && ! ls /etc/tmpfiles.d/rgmanager-*");
+}
