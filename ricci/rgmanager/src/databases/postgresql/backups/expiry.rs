@@ -51,7 +51,9 @@ impl Pgbackrest {
             return Ok(());
         }
         let retention = format!("--repo1-retention-full={}", self.count_full(&kept).await?);
-        let expire = self.writing_command(&[], &["expire".to_owned(), retention]);
+        let mut arguments = vec!["expire".to_owned(), retention];
+        arguments.extend(self.tolerate_damaged_pages().await);
+        let expire = self.writing_command(&[], &arguments);
         if let Err(why) = self.run_long(&expire, |_| ()).await {
             if !["No space left", "quota exceeded"].iter().any(|words| why.contains(words)) {
                 return Err(why);

@@ -70,6 +70,13 @@ fn is_unreadable(why: &str) -> bool {
     signs.iter().any(|sign| why.contains(sign))
 }
 
+/// From 2.60 on, `restore` and `expire` refuse a backup with a damaged page, even if there is no other. We prefer and
+/// keep a sound backup ourselves. Earlier versions reject the option.
+fn page_error_option(version: &str) -> Option<String> {
+    let mut numbers = version.split(|letter: char| !letter.is_ascii_digit()).map(|number| number.parse::<u32>().ok());
+    ((numbers.next()??, numbers.next()??) >= (2, 60)).then(|| "--no-checksum-page-error".to_owned())
+}
+
 fn hostname() -> String {
     std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
 }
@@ -201,6 +208,11 @@ impl Pgbackrest {
     pub(super) async fn version(&self) -> Option<String> {
         let printed = self.files.account.run(&[PROGRAM, "version"], "", COMMAND_WAIT).await.ok()?;
         printed.split_whitespace().nth(1).map(str::to_owned)
+    }
+
+    /// For `restore` and `expire`. A repository host must have the same version as the nodes.
+    pub(super) async fn tolerate_damaged_pages(&self) -> Option<String> {
+        page_error_option(&self.version().await?)
     }
 
     /// The command that runs these words on the repository host, if there is one.
@@ -467,8 +479,23 @@ impl Pgbackrest {
         // From 2.55 on, it would refuse a backup that does not lead to the newest timeline.
         let mut restore = self.command(&["restore", &set, &data, &tablespaces, "--target-timeline=current", VERBOSE]);
         restore.extend(self.priority.is_empty().then(|| PROCESSES.to_owned()));
+        restore.extend(self.tolerate_damaged_pages().await);
         // A test must not lock out a restore.
         let own_lock = vec!["env".to_owned(), format!("PGBACKREST_LOCK_PATH={}", word(&into.run))];
         self.run_long(&[own_lock, restore].concat(), progress).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damaged_pages_are_tolerated_by_option_from_version_2_60_on() {
+        for (version, has_option) in
+            [("2.45", false), ("2.59.3", false), ("2.60.0", true), ("2.61dev", true), ("3.0", true), ("", false)]
+        {
+            assert_eq!(page_error_option(version).is_some(), has_option, "{version}");
+        }
     }
 }
