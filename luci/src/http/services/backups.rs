@@ -71,10 +71,12 @@ fn entries(fields: &Fields) -> BackupEntries {
     }
 }
 
-/// The form still shows the login of the present bucket when a folder or a host is entered.
+/// The form still shows the login of the present bucket when a folder or a host is entered, and the present retention
+/// when a repository with older backups is entered.
 fn without_present_login(mut entries: BackupEntries, database: &Database) -> BackupEntries {
     let present = BackupEntries::of(database);
     for (entered, known) in [
+        (&mut entries.keep, present.keep),
         (&mut entries.endpoint, present.endpoint),
         (&mut entries.region, present.region),
         (&mut entries.key_id, present.key_id),

@@ -157,7 +157,7 @@ impl BackUp {
         let text = cluster.conf().await?;
         let conf = model(&text)?;
         let (own, database) = backups::find(&conf, service)?;
-        let setup = entries.parse(database, cluster.unique())?;
+        let mut setup = entries.parse(database, cluster.unique())?;
         let mut nodes: Vec<NodeName> = conf.copy_nodes(own).map(|node| node.name.clone()).collect();
         require_in_service(cluster, &nodes).await?;
         let primary = primary(cluster, service).await?;
@@ -165,10 +165,13 @@ impl BackUp {
         let query = setup.query(entries.secrets());
         let reports = inspect(cluster, &nodes, &query).await;
         let rival = if setup.is_repository_of(database) { None } else { find_rival(cluster, &reports, &query).await };
-        let review = backups::review_setup(database, &setup, &reports, rival.as_ref());
+        let unknown_retention =
+            if setup.is_repository_of(database) { None } else { setup.inherit_retention(entries, database, &reports) };
+        let mut review = backups::review_setup(database, &setup, &reports, rival.as_ref());
         if review.has_errors() {
             return Ok((review, None));
         }
+        review.findings.extend(unknown_retention);
         let is_empty = |report: &RepositoryReport| {
             report.facts.as_ref().is_ok_and(|it| it.catalog.as_ref().is_none_or(|it| it.backups.is_empty()))
         };

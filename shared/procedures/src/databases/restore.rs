@@ -106,7 +106,7 @@ impl Restore {
         let (own, configured) = backups::find(&conf, service)?;
         let target_us = entries.target_us(clock, is_test)?;
         let chosen = entries.node(&conf, own)?;
-        let setup = entries.backup.parse(configured, cluster.unique())?;
+        let mut setup = entries.backup.parse(configured, cluster.unique())?;
         let stay_s = entries.stay_s(is_test)?;
         let is_clone = entries.clone && !is_test;
         if !is_test {
@@ -148,6 +148,13 @@ impl Restore {
             !setup.is_repository_of(configured) && last_writer.is_none_or(|it| Some(it) == other_writer.as_ref());
         let is_fresh =
             has_other || is_of_others || status.is_some_and(|it| it.term == 0 && configured.backup().is_none());
+        // cluster.conf may come from an old archive, unless this cluster was the last to write to the repository.
+        let is_last_writer = last_writer.is_some_and(|it| Some(it) != other_writer.as_ref() || is_own(it));
+        let knows_retention = is_archiving || (setup.is_repository_of(configured) && is_last_writer);
+        let unknown_retention = match query.only_reads || knows_retention {
+            true => None,
+            false => setup.inherit_retention(&entries.backup, configured, &reports),
+        };
         let restoring = RestoreContext {
             database: configured,
             setup: &setup,
@@ -159,10 +166,11 @@ impl Restore {
             rival: rival.as_ref(),
             is_fresh,
         };
-        let review = backups::review_restore(restoring, &reports);
+        let mut review = backups::review_restore(restoring, &reports);
         if review.review.has_errors() {
             return Ok((review, None));
         }
+        review.review.findings.extend(unknown_retention);
         let needs_discard = |node: &NodeName| {
             status
                 .iter()

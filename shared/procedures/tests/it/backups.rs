@@ -1,7 +1,7 @@
 //! Backups and restores. The world itself fails if data is replaced while its database runs.
 
 use management::formats::period::Clock;
-use management::setup::databases::backups::{BackupEntries, RestoreEntries, RestoreReview, WorkKind};
+use management::setup::databases::backups::{BackupEntries, RestoreEntries, RestoreReview, WorkKind, Writer};
 use model::ids::{NodeName, ServiceName, Time};
 use model::status::StoredBackup;
 use procedures::databases::backups::BackUp;
@@ -33,9 +33,13 @@ fn with_database() -> World {
     world("")
 }
 
-/// The backup is an hour old.
 fn with_backups() -> World {
-    let mut world = world("backup_repository='/backup'");
+    with_backup_for("backup_repository='/backup'")
+}
+
+/// The backup is an hour old.
+fn with_backup_for(attributes: &str) -> World {
+    let mut world = world(attributes);
     let at = Time(world.now - 3_600_000);
     world.backups.is_prepared = true;
     world.backups.last = Some(StoredBackup { started: at, finished: at, ..StoredBackup::default() });
@@ -119,6 +123,40 @@ fn restore_to_the_shown_end_of_a_period_names_the_last_commit_before_its_hole() 
         fake.world().backups.hole_after = Some(Time(minute + 436));
         assert!(matches!(&remedies(minute)[..], [remedy] if remedy.ends_with(":00.437 UTC.")), "{archived}");
         assert!(remedies(minute + 437).is_empty() && remedies(minute - 1).is_empty());
+    }
+}
+
+#[test]
+fn repository_with_backups_keeps_its_retention_unless_another_is_entered() {
+    let lost_cluster = "backup_repository='/backup' backup_keep='14d'";
+    for (attributes, recorded, entered, expected) in [
+        ("", Some(90), "", "90d"),
+        ("", Some(7), "", "7d"),
+        ("", None, "", "3650d"),
+        ("", Some(90), "30d", "30d"),
+        ("", None, "30d", "30d"),
+        ("backup_repository='/other' backup_keep='30d'", Some(7), "", "30d"),
+        ("backup_repository='/other' backup_keep='30d'", Some(90), "", "90d"),
+        // The cluster.conf of a rebuild can be older than the repository's record.
+        (lost_cluster, Some(90), "", "90d"),
+        (lost_cluster, None, "", "3650d"),
+    ] {
+        let mut world = with_backup_for(attributes);
+        world.backups.catalog.writers = vec![Writer { lineage: 5, keep_days: recorded, ..Writer::default() }];
+        if attributes == lost_cluster {
+            world.owners.clear();
+        }
+        let fake = Fake::new(world);
+        let backup = BackupEntries { repository: "/backup".into(), keep: entered.into(), ..BackupEntries::default() };
+        let mut plans = Vec::new();
+        if attributes != lost_cluster {
+            plans.push(json!(fake.get(BackUp::plan(&fake, &db(), &backup)).1));
+        }
+        let entries = RestoreEntries { time: "latest".into(), backup, ..RestoreEntries::default() };
+        plans.push(json!(fake.get(Restore::plan(&fake, &db(), &entries, Clock::utc(fake.now().0 * 1000), false)).1));
+        for plan in plans {
+            assert_eq!(plan["setup"]["attributes"]["backup_keep"], expected, "{attributes} {recorded:?} {entered}");
+        }
     }
 }
 

@@ -80,6 +80,8 @@ pub(crate) struct Backups {
     pub(crate) last: Option<StoredBackup>,
     /// The last commit before a hole.
     pub(crate) hole_after: Option<Time>,
+    /// What only the catalog of the repository shows.
+    pub(crate) catalog: Catalog,
     /// The time of the last WAL file, unless that is the present.
     pub(crate) archived: Option<Time>,
     pub(crate) tests: usize,
@@ -505,7 +507,7 @@ impl World {
             periods: periods(self.backups.hole_after.unwrap_or(archived)),
             archived_periods: periods(archived),
             backups,
-            ..Catalog::default()
+            ..self.backups.catalog.clone()
         };
         let (program, catalog) = (Some("2.45".into()), self.backups.is_prepared.then_some(catalog));
         RepositoryFacts {

@@ -170,3 +170,43 @@ fn unreadable_log_does_not_count_as_damage() -> Result<()> {
     ensure!(!ccs(&db, 1, "--lsbackups db")?.contains("damaged"), "a read error counts as damage");
     Ok(())
 }
+
+#[test]
+fn old_backups_outlast_a_new_setup_and_a_restore_on_fresh_nodes() -> Result<()> {
+    let (folder, lost) = boot_with_folder(1)?;
+    ccs(&lost, 1, &format!("{SET_UP} repository={FOLDER}"))?;
+    (0..2).try_for_each(|_| ccs(&lost, 1, "--runbackup db").map(drop))?;
+    age_backups(&lost, Endpoint::Host(1))?;
+    let old = labels(&lost, Endpoint::Host(1))?;
+    // The primary deletes expired backups before each backup.
+    let expect_all = |db: &DatabaseCluster, keep: &str| {
+        ccs(db, 1, "--runbackup db")?;
+        let present = labels(db, Endpoint::Host(1))?;
+        ensure!(present.starts_with(&old), "{present:?} is left of {old:?}");
+        db.sh(1, &format!("grep 'backup_keep=\"{keep}\"' /etc/cluster/cluster.conf")).map(drop)
+    };
+    let set_up = format!("--setbackup db repository={FOLDER} test=off");
+    let turn_off = |db: &DatabaseCluster| {
+        ccs(db, 1, "--rmbackup db")?;
+        db.wait_answer(1, "select current_setting('archive_mode'), pg_is_in_recovery();", "off|f")?;
+        db.healthy()
+    };
+    turn_off(&lost)?;
+    ccs(&lost, 1, &set_up)?;
+    expect_all(&lost, "60d")?;
+    drop(lost);
+
+    let db = boot(1, |lab| lab.share(folder.path(), FOLDER))?;
+    ccs(&db, 1, &format!("--restoredatabase db time=latest repository={FOLDER}"))?;
+    expect_all(&db, "60d")?;
+
+    // Release 0.6.0 has written such records.
+    turn_off(&db)?;
+    db.sh(1, &format!("sed -i 's/,\"keep_days\":60//' {FOLDER}/archive/db/*/rgmanager-writer-*"))?;
+    ensure!(ccs(&db, 1, &set_up)?.contains("does not record its retention"));
+    expect_all(&db, "3650d")?;
+    ccs(&db, 1, "--setbackup db keep=14d")?;
+    ccs(&db, 1, "--runbackup db")?;
+    ensure!(labels(&db, Endpoint::Host(1))?[0] == old[1], "not the backups that 14 days need");
+    Ok(())
+}

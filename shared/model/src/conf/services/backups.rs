@@ -17,6 +17,8 @@ pub const REPOSITORY: &str = "backup_repository";
 pub const SECRET: &str = "backup_secret";
 /// The passphrase of an encrypted repository.
 pub const PASSPHRASE: &str = "backup_cipher_secret";
+/// How far back a restore must be possible.
+pub const KEEP: &str = "backup_keep";
 /// Whether the cluster tests restores by itself.
 pub const TEST: &str = "backup_test";
 /// The number of the last restore. Data from before that restore is no copy of the database.
@@ -25,7 +27,8 @@ pub const RESTORED: &str = "restored";
 pub const ARCHIVE_SETTINGS: [&str; 3] = ["archive_mode", "archive_command", "archive_library"];
 
 const KEEP_DAYS_DEFAULT: u32 = 14;
-const KEEP_DAYS_MAX: u32 = 3650;
+/// The longest retention.
+pub const KEEP_DAYS_MAX: u32 = 3650;
 const DAY_MINUTES: u32 = 24 * 60;
 /// The first day of 1970 was a Thursday.
 const WEEKDAYS: [&str; 7] = ["thursday", "friday", "saturday", "sunday", "monday", "tuesday", "wednesday"];

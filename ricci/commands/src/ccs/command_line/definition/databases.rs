@@ -97,7 +97,7 @@ pub(super) const BACKUPS: Topic = Topic {
 const REPOSITORY: &[Key] = &[
     key("repository", "PLACE", "A /FOLDER that all nodes share, ssh://USER@HOST/FOLDER or s3://BUCKET/FOLDER."),
     key("schedule", "WHEN", "Also 'weekly sunday 02:00', hourly or 'every 6h'.").by_default("'daily 02:00'"),
-    key("keep", "TIME", "How far back a restore must be possible.").by_default("14d"),
+    key("keep", "TIME", "How far back a restore must be possible.").by_default("as before; 14d for a new repository"),
     key("test", "weekly|off", "Whether a replica tests restores.").by_default("weekly for new backups"),
     key("encrypt", "yes|no", "Encrypt a new repository. No restore works without the passphrase.").by_default("no"),
     key("passphrase", "TEXT", "Keep it outside of the cluster.").by_default("ccs asks"),

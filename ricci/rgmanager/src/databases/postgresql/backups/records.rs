@@ -109,7 +109,9 @@ pub(super) fn start_renewals(ctx: &Context, files: &Files) -> Task {
     Task(tokio::spawn(async move {
         let lineage = job.lineage;
         let configuration = Configuration::of(&job.database);
-        let mut writer = Writer { lineage, node: job.node.1.to_string(), configuration, ..Writer::default() };
+        let keep_days = job.database.backup().map(|backup| backup.keep_days);
+        let mut writer =
+            Writer { lineage, node: job.node.1.to_string(), configuration, keep_days, ..Writer::default() };
         let mut ticks = tokio::time::interval(Duration::from_millis(Writer::RENEWED_EVERY_MS));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {

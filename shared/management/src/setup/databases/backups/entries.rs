@@ -31,7 +31,7 @@ pub struct BackupEntries {
     pub repository: String,
     /// `daily 02:00` (default), `weekly sunday 02:00`, `hourly` or `every 6h`, in the time zone of the nodes.
     pub schedule: String,
-    /// How far back a restore must be possible. Default: `14d`.
+    /// How far back a restore must be possible. Default: what the repository records, or `14d` for a new one.
     pub keep: String,
     /// `weekly`: a standby tests a restore; the default for new backups. `off` accepts untested backups.
     pub test: String,

@@ -3,6 +3,7 @@
 
 mod configuration;
 mod entries;
+mod retention;
 mod review;
 pub mod state_text;
 mod wire;

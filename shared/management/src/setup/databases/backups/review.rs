@@ -1,6 +1,6 @@
 //! What setting up backups, or a restore, would do with the nodes and the repository as they are. Asks no node.
 
-use model::conf::services::backups::{Backup, PASSPHRASE, Storage};
+use model::conf::services::backups::{Backup, KEEP_DAYS_MAX, PASSPHRASE, Storage};
 use model::conf::services::databases::Database;
 use model::ids::{NodeName, Time};
 use model::sentence;
@@ -60,8 +60,13 @@ impl RestoreContext<'_> {
     }
 }
 
+/// The repository as the first node that can read it sees it.
+pub(super) fn catalog(reports: &[RepositoryReport]) -> Option<&Catalog> {
+    answers(reports).find_map(|(_, facts)| facts.catalog.as_ref())
+}
+
 fn writers(reports: &[RepositoryReport]) -> &[Writer] {
-    answers(reports).find_map(|(_, facts)| facts.catalog.as_ref()).map_or(&[], |catalog| &catalog.writers)
+    catalog(reports).map_or(&[], |catalog| &catalog.writers)
 }
 
 /// The last writer of the repository whose data none of these nodes has.
@@ -177,7 +182,10 @@ fn check_confinement(reports: &[RepositoryReport]) -> impl Iterator<Item = Findi
 }
 
 fn expiry(days: u32) -> Sentence {
-    sentence!("Delete backups that are not needed to restore the last {days} days", days)
+    match days {
+        KEEP_DAYS_MAX => sentence!("Keep all backups for {days} days", days),
+        _ => sentence!("Delete backups that are not needed to restore the last {days} days", days),
+    }
 }
 
 /// Checks new or changed backups. `reports` has all nodes with a copy, the primary first. `rival`: another cluster
@@ -343,8 +351,12 @@ fn of_configuration(restoring: RestoreContext<'_>, reports: &[RepositoryReport])
     } else {
         let (archiver, archive) = check_archive(database, setup, reports);
         findings.extend(archiver);
-        let taken = Backup::read(&setup.attributes).ok().flatten().filter(|_| !archive.is_empty());
-        changes.extend(archive.into_iter().chain(taken.map(|backup| expiry(backup.keep_days))));
+        let days = Backup::read(&setup.attributes).ok().flatten().map(|backup| backup.keep_days);
+        let is_new = !archive.is_empty() || days != database.backup().map(|backup| backup.keep_days);
+        changes.extend((!setup.is_repository_of(database)).then(|| {
+            sentence!("Take over {repository}, which no other cluster writes to", repository = setup.repository())
+        }));
+        changes.extend(archive.into_iter().chain(days.filter(|_| is_new).map(expiry)));
     }
     (findings, changes)
 }
@@ -388,14 +400,6 @@ fn of_catalog(restoring: RestoreContext<'_>, reports: &[RepositoryReport], own: 
             name
         );
         findings.push(error(still_written(restoring.setup, rival), remedy));
-    } else if !restoring.is_test && !restoring.options.is_clone && !restoring.setup.is_repository_of(restoring.database)
-    {
-        findings.push(warning(
-            sentence!("{name} will take over {repository} and delete old backups from it", name, repository),
-            sentence!(
-                "Make sure that the database that made these backups no longer runs. If it still runs, add clone=yes."
-            ),
-        ));
     }
     findings
 }

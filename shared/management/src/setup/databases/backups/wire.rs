@@ -85,6 +85,8 @@ pub struct Writer {
     /// A WAL file that it has archived lately.
     pub archived: String,
     pub configuration: Configuration,
+    /// Its retention. Releases up to 0.6.0 record none.
+    pub keep_days: Option<u32>,
 }
 
 impl Writer {
