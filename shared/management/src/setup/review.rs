@@ -41,12 +41,18 @@ losses! {
     DoubleUse = "double-use",
     /// A deployment or a container can read or delete the volumes.
     ExposedVolumes = "exposed-volumes",
+    /// A restore leaves out what another server has archived in the repository.
+    ForeignCommits = "foreign-commits",
     /// Existing files are set aside, or covered by a file system.
     HiddenFiles = "hidden-files",
     /// A failover can lose the last writes.
     LastWrites = "last-writes",
     /// Data stays on each node, and does not move with the service.
     LocalData = "local-data",
+    /// A restore cannot reach commits before its time.
+    MissingCommits = "missing-commits",
+    /// A restored database lacks settings or access rules of the original.
+    OldSettings = "old-settings",
     /// Files that the source node lacks are removed from the other nodes.
     RemovedFiles = "removed-files",
     /// Units run on nodes that do not own the service.

@@ -1,7 +1,10 @@
 //! Backups and restores. The world itself fails if data is replaced while its database runs.
 
 use management::formats::period::Clock;
-use management::setup::databases::backups::{BackupEntries, RestoreEntries, RestoreReview, WorkKind, Writer};
+use management::setup::databases::backups::{
+    BackupEntries, Catalog, Configuration, RestoreEntries, RestoreReview, WorkKind, Writer,
+};
+use management::setup::review::Loss;
 use model::ids::{NodeName, ServiceName, Time};
 use model::status::StoredBackup;
 use procedures::databases::backups::BackUp;
@@ -157,6 +160,41 @@ fn repository_with_backups_keeps_its_retention_unless_another_is_entered() {
         for plan in plans {
             assert_eq!(plan["setup"]["attributes"]["backup_keep"], expected, "{attributes} {recorded:?} {entered}");
         }
+    }
+}
+
+#[test]
+fn restore_that_leaves_something_out_needs_consent_but_its_test_does_not() {
+    let written = |configuration| Catalog {
+        writers: vec![Writer { lineage: 5, configuration, keep_days: Some(14), ..Writer::default() }],
+        ..Catalog::default()
+    };
+    let with_clients = |network: &str| written(Configuration { clients: vec![network.into()], ..Default::default() });
+    let with_secret = written(Configuration { omitted: vec!["app.token".into()], ..Default::default() });
+    let (own, fresh) = ("backup_repository='/backup'", "clients='10.0.0.0/24 10.0.1.0/24'");
+    for (attributes, catalog, expected) in [
+        (own, Catalog::default(), None),
+        (own, Catalog { has_hole: true, ..Catalog::default() }, Some(Loss::MissingCommits)),
+        (own, Catalog { unarchived: Some("0000000100".into()), ..Catalog::default() }, Some(Loss::MissingCommits)),
+        (own, Catalog { foreign_timeline: Some(9), ..Catalog::default() }, Some(Loss::ForeignCommits)),
+        (fresh, with_clients("10.0.0.0/24"), None),
+        (fresh, with_clients("10.9.0.0/24"), Some(Loss::OldSettings)),
+        (fresh, with_secret, Some(Loss::OldSettings)),
+        (fresh, Catalog::default(), Some(Loss::OldSettings)),
+    ] {
+        let mut world = with_backup_for(attributes);
+        world.backups.catalog = catalog.clone();
+        world.owners.clear();
+        let fake = Fake::new(world);
+        let backup = BackupEntries { repository: "/backup".into(), ..BackupEntries::default() };
+        let entries = RestoreEntries { time: "latest".into(), backup, ..RestoreEntries::default() };
+        let losses = [false, true].map(|is_test| {
+            let (review, plan) =
+                fake.get(Restore::plan(&fake, &db(), &entries, Clock::utc(fake.now().0 * 1000), is_test));
+            assert!(plan.is_some(), "{review:?}");
+            Vec::from_iter(review.review.findings.iter().filter_map(|finding| finding.loss))
+        });
+        assert_eq!(losses, [Vec::from_iter(expected), Vec::new()], "{catalog:?}");
     }
 }
 

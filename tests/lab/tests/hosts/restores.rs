@@ -205,6 +205,21 @@ fn latest_loses_no_commit_when_the_last_file_is_archived_late_or_never() -> Resu
 }
 
 #[test]
+fn latest_is_refused_while_a_stopped_database_has_commits_that_are_not_archived() -> Result<()> {
+    let (_folder, db) = boot_with_folder(1)?;
+    back_up(&db, &format!("--setbackup db repository={FOLDER} test=off"))?;
+    insert(&db, 1)?;
+    archive(&db, 1)?;
+    let no_archive = COUNTER.replace("' restore '*) echo >> /tmp/restores", "archive-push*) exit 1");
+    db.cluster.lab.put(1, "/usr/local/bin/pgbackrest", no_archive, 0o755)?;
+    insert(&db, 2)?;
+    db.sh(1, "clusvcadm -d db")?;
+    refused(&db, 1, "--restoredatabase db time=latest", "node1 has commits that are not archived")?;
+    db.sh(1, "rm /usr/local/bin/pgbackrest; clusvcadm -e db")?;
+    expect_rows(&db, &[1, 2])
+}
+
+#[test]
 fn damaged_backup_and_missing_wal_fail_the_test_but_not_the_restore() -> Result<()> {
     let (_folder, db) = boot_with_folder(1)?;
     let damage = |files: &str| {
@@ -234,10 +249,9 @@ fn damaged_backup_and_missing_wal_fail_the_test_but_not_the_restore() -> Result<
     let review = ccs(&db, 1, &format!("--restoredatabase db time={}000 --dry-run", end.0 / 1000))?;
     let advised = review.split_once("To include that commit, enter ").and_then(|(_, rest)| rest.split_once(" UTC"));
     let advised = advised.context("no advice on the last commit")?.0;
-    ensure!(
-        ccs(&db, 1, "--restoredatabase db time=latest")?
-            .contains("Commits after the gap in the backup archive will not be restored")
-    );
+    refused(&db, 1, "--restoredatabase db time=latest", "Commits after the gap in the backup archive will not be")?;
+    expect_rows(&db, &[1, 3, 4, 5, 6])?;
+    ccs(&db, 1, "--restoredatabase db time=latest accept=missing-commits")?;
     expect_rows(&db, &[1, 3])?;
     insert(&db, 7)?;
     ccs(&db, 1, &format!("--restoredatabase db time='{advised} UTC'"))?;
@@ -290,10 +304,8 @@ fn second_cluster_gets_the_settings_and_its_history_never_wins() -> Result<()> {
     drop(staging);
     live.sh(1, "rm /usr/local/bin/pgbackrest")?;
     insert(&live, 3)?;
-    ensure!(
-        ccs(&live, 1, &format!("--restoredatabase db {moment}"))?
-            .contains("Another PostgreSQL server has also archived")
-    );
+    refused(&live, 1, &format!("--restoredatabase db {moment}"), "Another PostgreSQL server has also archived")?;
+    ccs(&live, 1, &format!("--restoredatabase db {moment} accept=foreign-commits"))?;
     expect_rows(&live, &[1, 2])
 }
 
@@ -355,9 +367,12 @@ fn period_ends_at_the_last_commit_before_a_hole_as_soon_as_a_test_has_found_it()
     let [from, until] = [periods[0].from, periods[0].until].map(|at| format!("time={}", at.0));
     ensure!(periods.len() == 2 && deleted < from && from < until && until < last, "{periods:?}, {deleted}, {last}");
 
-    ensure!(ccs(&db, 1, &format!("--restoredatabase db {last}"))?.contains("no commit after that time"));
+    ensure!(
+        ccs(&db, 1, &format!("--restoredatabase db {last} accept=missing-commits"))?
+            .contains("no commit after that time")
+    );
     expect_rows(&db, &[1, 2])?;
-    let said = ccs(&db, 1, &format!("--restoredatabase db {until}"))?;
+    let said = ccs(&db, 1, &format!("--restoredatabase db {until} accept=missing-commits"))?;
     ensure!(
         said.contains("a fraction of a second later than the time") && !said.contains("no commit after that time"),
         "{said}"

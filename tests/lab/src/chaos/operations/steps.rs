@@ -240,7 +240,10 @@ pub(super) const STEPS: &[Step] = &[
         .harms(Latent)
         .changes("pgrep -o -x redis-server || true"),
     // Backups
-    command("restore", "ccs --restoredatabase db time=$time").needs(Backups).restores().weight(2),
+    command("restore", "ccs --restoredatabase db time=$time accept=missing-commits")
+        .needs(Backups)
+        .restores()
+        .weight(2),
     command("back-up", "ccs --runbackup db").needs(Backups).weight(2).changes(BACKUPS),
     command("test-restore", "ccs --testrestore db")
         .needs(Backups)

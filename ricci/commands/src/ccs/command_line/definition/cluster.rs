@@ -1,6 +1,6 @@
 //! The commands for the cluster, its nodes and their fencing.
 
-use super::{DEVICE, MANAGER, NODE, NOTHING, Topic};
+use super::{ACCEPT, DEVICE, MANAGER, NODE, NOTHING, Topic};
 use crate::command_line::definition::{CompletionSource, Key, Keys, key, long, long_value};
 
 pub(super) const CLUSTER: Topic = Topic {
@@ -47,6 +47,7 @@ pub(super) const CLUSTER: Topic = Topic {
             )
             .examples(&["/mnt/backup/prod.tar.gz"]),
         long_value("rebuildcluster", "FILE", CompletionSource::File, "create the cluster again from its archive")
+            .then("[OPTIONS]")
             .about(
                 "Before it, install the packages on fresh nodes with the former names, and run there: passwd ricci. \
                  It installs the contents of the archive, starts the cluster, and restores each PostgreSQL database \
@@ -54,6 +55,7 @@ pub(super) const CLUSTER: Topic = Topic {
                  are in use. Repeat it to continue after a failure. With -f, the nodes get that cluster.conf instead \
                  of the archived one. With -i, servers that are not installed are only a warning.",
             )
+            .keys(Keys::Only(&[&[ACCEPT]]))
             .examples(&["prod.tar.gz --dry-run", "prod.tar.gz"]),
         long("lsmanagers", "list each luci and ccs that is paired with the nodes"),
         long_value("revokemanager", "FINGERPRINT", NOTHING, "end the access of a lost luci or ccs")

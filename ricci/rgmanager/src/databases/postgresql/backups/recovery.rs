@@ -51,6 +51,18 @@ pub(super) struct RestoreState {
     half_dropped: Vec<String>,
 }
 
+impl Pgbackrest {
+    /// The first complete WAL file of the present data that `latest` would leave out. A hole has its own warning.
+    pub(super) async fn first_unarchived(&self, archive: &Archive) -> Option<String> {
+        self.local_history(archive)?;
+        // A primary that stops writes its last checkpoint into a new file, and its standbys receive that.
+        let checkpoint = self.files.control().await.ok()?.checkpoint()?;
+        let line = Some(archive.head()).filter(|line| !line.has_hole(&[]))?;
+        let end = line.end_after(line.backups().last()?);
+        (checkpoint.offset >= end.saturating_add(archive.segment_bytes)).then(|| line.file_at(end))
+    }
+}
+
 /// One restore or test.
 pub(super) struct Recovery<'a> {
     pub(super) program: &'a Pgbackrest,
@@ -198,17 +210,10 @@ impl<'a> Recovery<'a> {
         self.finish(archive, &line, copied, Goal::After(last)).await
     }
 
-    /// The first complete WAL file of the present data that `latest` would leave out. A hole has its own warning.
+    /// The first WAL file that this restore would leave out.
     async fn unarchived(&self, archive: &Archive) -> Option<String> {
         let is_latest = self.purpose == ScratchPurpose::Restore && self.target_us.is_none();
-        if !is_latest || self.program.local_history(archive).is_none() {
-            return None;
-        }
-        // A primary that stops writes its last checkpoint into a new file, and its standbys receive that.
-        let checkpoint = self.program.files.control().await.ok()?.checkpoint()?;
-        let line = Some(archive.head()).filter(|line| !line.has_hole(&[]))?;
-        let end = line.end_after(line.backups().last()?);
-        (checkpoint.offset >= end.saturating_add(archive.segment_bytes)).then(|| line.file_at(end))
+        if is_latest { self.program.first_unarchived(archive).await } else { None }
     }
 
     /// Reads the repository after the stop. The service counts as stopped while its archiver still works.

@@ -247,7 +247,9 @@ impl BackupTarget {
         self.program.date_holes(&mut archive).await;
         let is_unrecorded = archive.writers.is_empty() && !self.program.has_data_of(&archive);
         let has_other_history = !self.program.is_own(&archive);
+        let unarchived = Box::pin(self.program.first_unarchived(&archive)).await;
         let catalog = move || Catalog {
+            unarchived,
             has_other_history,
             archived_periods,
             unrecorded_write: archive.last_write().filter(|_| is_unrecorded),

@@ -9,7 +9,7 @@ use model::sentence;
 use model::sentence::Sentence;
 
 use super::Configuration;
-use crate::setup::review::{Finding, warning};
+use crate::setup::review::{Finding, Loss, loss};
 
 impl Configuration {
     pub fn of(database: &Database) -> Self {
@@ -29,9 +29,7 @@ impl Configuration {
         self.settings.retain(|name, _| is_missing(name));
         self.omitted.retain(is_missing);
         self.access.retain(|rule| !database.access.contains(rule));
-        if self.clients == database.clients {
-            self.clients.clear();
-        }
+        self.clients.retain(|network| !database.clients.contains(network));
         self
     }
 
@@ -72,8 +70,10 @@ impl Configuration {
                 )
             }),
         ];
-        texts.into_iter().flatten().map(|text| {
-            warning(text, sentence!("If you need these settings, configure them before you start the restore."))
-        })
+        texts.into_iter().flatten().map(lost_settings)
     }
+}
+
+pub(super) fn lost_settings(text: Sentence) -> Finding {
+    loss(Loss::OldSettings, text, sentence!("If you need these settings, configure them before you start the restore."))
 }

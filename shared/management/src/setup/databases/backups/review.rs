@@ -9,9 +9,10 @@ use model::status::RestorablePeriod;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::configuration::lost_settings;
 use super::{Catalog, Configuration, RepositoryFacts, RestoreOptions, Setup, Writer, state_text};
 use crate::setup::databases::findings::RESERVE_BYTES;
-use crate::setup::review::{Finding, Review, error, grouped, sorted, unchecked, warning};
+use crate::setup::review::{Finding, Loss, Review, error, grouped, loss, sorted, unchecked, warning};
 use crate::setup::storage::size_text;
 
 /// The answer of one node, or why there is none.
@@ -255,7 +256,7 @@ fn of_target(restoring: RestoreContext<'_>, catalog: &Catalog, now: Time) -> Opt
     } else if covers(&catalog.periods) {
         just_before_last_commit(catalog, at)
     } else if covers(&catalog.archived_periods) {
-        Some(hole_warning(restoring, catalog))
+        Some(hole_loss(restoring, catalog))
     } else if at > last.until {
         let text = sentence!("The archive ends at {until}", until = state_text::time(last.until));
         let remedy = sentence!(
@@ -276,7 +277,8 @@ fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
     let mut ends = catalog.periods.iter().filter(|period| period.from < period.until).map(|period| period.until);
     let until = ends.find(|&until| target.0 / 1000 == until.0 / 1000 && target <= until && ends_at_hole(until))?;
     let time = state_text::exact_time(until.plus_ms(1).0.saturating_mul(1000));
-    Some(warning(
+    Some(loss(
+        Loss::MissingCommits,
         sentence!(
             "The backup archive has a gap. The last commit before the gap is a fraction of a second later \
                  than the time that you chose, so it will not be restored"
@@ -285,7 +287,7 @@ fn just_before_last_commit(catalog: &Catalog, target: Time) -> Option<Finding> {
     ))
 }
 
-fn hole_warning(restoring: RestoreContext<'_>, catalog: &Catalog) -> Finding {
+fn hole_loss(restoring: RestoreContext<'_>, catalog: &Catalog) -> Finding {
     let name = &restoring.database.name;
     let periods = state_text::periods(&catalog.periods);
     let remedy = sentence!(
@@ -293,19 +295,20 @@ fn hole_warning(restoring: RestoreContext<'_>, catalog: &Catalog) -> Finding {
              {periods}.",
         periods
     );
-    warning(sentence!("The WAL archive of {name} has a gap", name), remedy)
+    loss(Loss::MissingCommits, sentence!("The WAL archive of {name} has a gap", name), remedy)
 }
 
 /// What the repository has, but a restore does not reach.
 fn of_gaps(restoring: RestoreContext<'_>, catalog: &Catalog) -> impl Iterator<Item = Finding> {
     let ends_early = catalog.periods.is_empty() || (catalog.has_hole && restoring.target_us.is_none());
-    let hole = ends_early.then(|| hole_warning(restoring, catalog));
+    let hole = ends_early.then(|| hole_loss(restoring, catalog));
     let foreign = catalog.foreign_timeline.map(|timeline| {
         let text = sentence!(
             "Another PostgreSQL server has also archived its WAL in this backup repository (timeline {timeline})",
             timeline
         );
-        warning(
+        loss(
+            Loss::ForeignCommits,
             text,
             sentence!(
                 "The restore ignores the commits of that server. Make sure that the server no longer archives to this \
@@ -314,6 +317,17 @@ fn of_gaps(restoring: RestoreContext<'_>, catalog: &Catalog) -> impl Iterator<It
         )
     });
     hole.into_iter().chain(foreign)
+}
+
+/// A primary that runs archives its last commits during the restore. A stopped database cannot.
+fn of_unarchived(restoring: RestoreContext<'_>, reports: &[RepositoryReport]) -> Option<Finding> {
+    let mut found = answers(reports).filter_map(|(node, it)| Some((node, it.catalog.as_ref()?.unarchived.as_ref()?)));
+    let (node, file) = found.next().filter(|_| restoring.target_us.is_none() && !restoring.is_archiving)?;
+    Some(loss(
+        Loss::MissingCommits,
+        sentence!("{node} has commits that are not archived, starting with the WAL file {file}", file, node),
+        sentence!("The restore would leave them out. Start the database, and wait until it has archived them."),
+    ))
 }
 
 /// What a restore does to cluster.conf.
@@ -327,16 +341,14 @@ fn of_configuration(restoring: RestoreContext<'_>, reports: &[RepositoryReport])
                 "The backup repository does not contain the settings and access rules of the database that \
                      was backed up"
             );
-            (
-                vec![warning(
-                    text,
-                    sentence!("If you need these settings, configure them before you start the restore."),
-                )],
-                Vec::new(),
-            )
+            (vec![lost_settings(text)], Vec::new())
         }
     };
     if restoring.options.is_clone {
+        // The original keeps its settings.
+        for finding in &mut findings {
+            finding.loss = None;
+        }
         changes.push(sentence!(
             "Only read from {repository}. The restored copy (clone) will not be backed up",
             repository = setup.repository()
@@ -430,7 +442,7 @@ pub fn review_restore(restoring: RestoreContext<'_>, reports: &[RepositoryReport
             ));
         } else {
             let (found, configured) = of_configuration(restoring, reports);
-            findings.extend(found);
+            findings.extend(found.into_iter().chain(of_unarchived(restoring, reports)));
             changes.extend([
                 sentence!("Stop {name} and start it with the restored data, without any later commits", name),
                 sentence!("Keep the current data of each node in {directory}.before-restore", directory),
@@ -447,6 +459,10 @@ pub fn review_restore(restoring: RestoreContext<'_>, reports: &[RepositoryReport
                      data from before the restore is never used for the primary."
             ),
         ));
+    }
+    // A test replaces no data.
+    for finding in findings.iter_mut().filter(|_| is_test) {
+        finding.loss = None;
     }
     RestoreReview { review: sorted(findings, changes), target: target_us.map(|at_us| Time(at_us / 1000)), periods }
 }

@@ -71,6 +71,8 @@ pub struct Catalog {
     pub writers: Vec<Writer>,
     /// Without `writers`, as with release 0.4.0: when another server last archived WAL.
     pub unrecorded_write: Option<Time>,
+    /// The first complete WAL file that the data of the node has, and the archive lacks.
+    pub unarchived: Option<String>,
 }
 
 /// A cluster that archives in a repository, or did so. Its primary stores this there, again and again.
