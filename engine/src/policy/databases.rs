@@ -32,7 +32,8 @@ fn because(why: DatabaseReason) -> Reason {
     Reason::Database { why }
 }
 
-/// While nodes are upgraded one by one, the primary does not return to one of them just because it is preferred.
+/// The primary does not return to a node just because it is preferred: not while nodes are upgraded one by one, and not
+/// at the cost of replication slots.
 fn awaits_upgrade(view: DatabaseView<'_>, owner: NodeId, to: NodeId, reason: &Reason) -> Option<PrimaryObstacle> {
     if !matches!(reason, Reason::HomeAgain { .. } | Reason::BetterNode { targets: None, .. }) {
         return None;
@@ -42,8 +43,13 @@ fn awaits_upgrade(view: DatabaseView<'_>, owner: NodeId, to: NodeId, reason: &Re
     let sorts_alike = view
         .replication
         .figures_pass(owner, |primary| view.replication.figures_pass(to, |next| !next.may_sort_unlike(primary)));
+    let has_slots = view.replication.figures_pass(owner, |primary| {
+        view.replication.figures_pass(to, |next| primary.slots_missing_on(next).is_empty())
+    });
     if view.strands_a_copy(to) {
         Some(PrimaryObstacle::NewerServer)
+    } else if !has_slots {
+        Some(PrimaryObstacle::MissingSlots)
     } else if !sorts_alike {
         Some(PrimaryObstacle::OtherLocales)
     } else {

@@ -58,11 +58,18 @@ pub enum PrimaryObstacle {
     NewerServer,
     OtherLocales,
     Lacks,
+    MissingSlots,
 }
 
 impl PrimaryObstacle {
     fn sentence(self, node: &NodeName) -> Sentence {
         match self {
+            Self::MissingSlots => {
+                sentence!(
+                    "the primary database will not move to {node}, because that node lacks replication slots",
+                    node
+                )
+            }
             Self::NoRoom => {
                 sentence!(
                     "the primary database will not move to {node}, because the disk of that node is full or has \

@@ -25,6 +25,7 @@ use std::sync::Arc;
 use engine::Event;
 use engine::database::{FirstData, Job, JobId, Role, SavedRoster};
 use model::conf::services::databases::{Database, DatabaseKind};
+use model::status::ClusterStatus;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
@@ -67,6 +68,7 @@ impl Databases {
             surroundings: DriverEnvironment {
                 secrets: options.places.secrets.clone(),
                 corosync_dir: options.paths.corosync_dir().to_owned(),
+                statuses: watch::Sender::default(),
             },
             store: Store::start(options.paths.intents.with_file_name("databases"), Arc::clone(&wake)),
             copies: BTreeMap::new(),
@@ -93,6 +95,13 @@ impl Databases {
             Some(Event::DatabaseObserved { database: name.clone(), job, observation })
         });
         self.store.answers().into_iter().chain(observed).collect()
+    }
+
+    /// Lets the copies on this node read what the others report.
+    pub(crate) fn follow_status(&self, status: &ClusterStatus) {
+        let databases = status.services.iter().filter_map(|service| service.database.as_deref());
+        let own = databases.filter(|database| self.copies.contains_key(&database.name));
+        self.surroundings.statuses.send_replace(own.cloned().collect());
     }
 
     pub(crate) fn save(&self, database: String, saved: SavedRoster) {

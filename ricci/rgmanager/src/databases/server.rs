@@ -13,10 +13,11 @@ use engine::database::{Job, Position, Timeline};
 use model::conf::secrets::sealed::referred;
 use model::conf::services::databases::Database;
 use model::ids::{NodeName, Time};
-use model::status::LocalSetting;
+use model::status::{DatabaseStatus, LocalSetting};
 use node::corosync::addresses::Addresses;
 use node::databases::Contents;
 use node::secrets::Secrets;
+use tokio::sync::watch;
 
 use super::DriverResult;
 use super::folder::Folder;
@@ -190,11 +191,13 @@ pub(super) fn local_setting(name: &str, value: &str, is_unsafe: bool) -> LocalSe
     LocalSetting { name: name.to_owned(), value: if is_hidden { "VALUE" } else { value }.to_owned(), is_unsafe }
 }
 
-/// The paths of this daemon.
+/// What this daemon gives to every driver.
 #[derive(Debug, Clone)]
 pub(crate) struct DriverEnvironment {
     pub(crate) secrets: Secrets,
     pub(crate) corosync_dir: PathBuf,
+    /// Of the databases that have a copy on this node.
+    pub(crate) statuses: watch::Sender<Vec<DatabaseStatus>>,
 }
 
 /// One job, with what a driver needs for it.
@@ -221,6 +224,11 @@ impl Context {
             Some(name) => self.surroundings.secrets.read(name).map_err(|error| model::chain(&error)),
             None => Ok(value.to_owned()),
         }
+    }
+
+    /// What all copies have last reported.
+    pub(super) fn database_status(&self) -> Option<DatabaseStatus> {
+        self.surroundings.statuses.borrow().iter().find(|status| status.name == self.job.database.name).cloned()
     }
 
     /// The address that corosync uses for a node, so that replication does not depend on DNS.

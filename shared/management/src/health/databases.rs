@@ -27,6 +27,7 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
         problems.extend(database.copies.iter().filter_map(|copy| unusable(service, database, copy)));
         super::database_copies::add_problems(service, database, problems);
         super::backups::add_problems(service, database, problems);
+        super::replication_slots::add_problems(service, database, problems);
     }
 }
 

@@ -24,6 +24,7 @@ pub mod power_off;
 mod prerequisites;
 mod problem;
 mod questions;
+mod replication_slots;
 mod services;
 mod slow_devices;
 mod survives;

@@ -65,6 +65,7 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Readi
         return unknown(sentence!("no fence device of {node} has answered", node));
     }
     unless.extend(status.doubts(service).into_iter().map(Text::from));
+    unless.extend(super::replication_slots::exceptions(service));
     let mut checks = status.checks_of_successor(service);
     checks.extend(evidence.owner.iter().flat_map(NodeTrial::problems));
     checks.extend(method.map(FenceEvidence::check));

@@ -45,6 +45,45 @@ fn device_finding(node: &str) -> (Finding, Time) {
 }
 
 #[test]
+fn move_that_would_lose_a_replication_slot_is_a_problem_and_refused_until_accepted() {
+    use model::status::Command;
+    let slot =
+        |name: &str, kind: &str, wal_from: Option<u64>| json!({ "name": name, "kind": kind, "wal_from": wal_from });
+    let with = |slots: [Value; 3], is_accepted: bool| {
+        status(|all| {
+            let copies = Vec::from_iter((1..).zip(slots).map(|(id, slots)| {
+                let (role, own) = if id == 1 { ("primary", "primary") } else { ("streaming", "replica") };
+                json!({ "node": format!("node{id}"), "role": role, "is_witness": true, "can_take_over": id != 1,
+                        "figures": { "slots": { "role": own, "slots": slots, "lost": [], "left_behind": [] } } })
+            }));
+            all["services"][0]["database"] = json!({
+                "name": "db", "kind": "postgresql", "mode": "sync", "term": 1, "primary": "node1",
+                "protection": "two-nodes", "can_accept_loss": false, "copies": copies,
+            });
+            let risk = json!({ "key": "failover/service:db/lost-slots", "by": "anna", "reason": "", "until": 9000 });
+            all["evidence"] = json!({ "accepted": Vec::from_iter(is_accepted.then_some(risk)) });
+        })
+    };
+    let relocate = |to: Option<&str>| Command::Relocate { service: "service:db".into(), to: to.map(NodeName::from) };
+    let standby = |node: &str| Command::Standby { node: node.into() };
+    let requests =
+        [relocate(Some("node2")), relocate(Some("node3")), relocate(None), standby("node1"), standby("node2")];
+    let far = |wal_from| json!([slot("far", "physical", Some(wal_from))]);
+    let feed = || [json!([slot("feed", "local-logical", None)]), json!([]), json!([])];
+    for (case, status, refused) in [
+        ("copied", with([far(32), far(32), far(16)], false), [false; 5]),
+        ("WAL is missing", with([far(32), far(32), far(48)], false), [false, true, true, true, false]),
+        ("logical", with(feed(), false), [true, true, true, true, false]),
+        ("accepted", with(feed(), true), [false; 5]),
+    ] {
+        assert_eq!(requests.each_ref().map(|request| status.slot_refusal(request).is_some()), refused, "{case}");
+        let problems = evaluate(&status, &[], &Records::default()).problems;
+        let is_shown = problems.iter().any(|it| it.key == "failover/service:db/lost-slots");
+        assert_eq!(is_shown, refused.contains(&true), "{case}");
+    }
+}
+
+#[test]
 fn frozen_service_is_down_unless_an_operator_has_stopped_it() {
     let problems = |reason: Value| {
         let stopped = json!({ "state": "stopped", "frozen": true, "owner": null, "reason": reason,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{BackupStatus, OpenRestore, RestoreTest};
+use super::{BackupStatus, OpenRestore, ReplicationSlots, RestoreTest};
 use crate::conf::services::databases::{DatabaseKind, ReplicationMode};
 use crate::ids::{NodeName, ServiceName, Time};
 use crate::sentence;
@@ -206,6 +206,9 @@ pub struct CopyFigures {
     /// The versions that its node has of the locales of the data. They are current while `uses` is known.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub locale_versions: Vec<String>,
+    /// Of PostgreSQL. Members of 0.6.0 report none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slots: Option<ReplicationSlots>,
 }
 
 /// The major version of a server: `[15]`, `[10, 11]`. A copy cannot follow a primary with a higher one.

@@ -14,6 +14,7 @@ pub mod failure_watch;
 mod fencing;
 pub mod legacy_texts;
 mod prerequisites;
+mod replication_slots;
 mod requests;
 mod risk_wording;
 pub mod risks;
@@ -55,6 +56,7 @@ pub use prerequisites::{
     ApplicationFault, ApplicationStatus, FolderCopy, FolderProtection, FolderReport, FolderState, FolderStatus,
     NodeFault,
 };
+pub use replication_slots::{ReplicationSlot, ReplicationSlots, SlotKind, SlotLoss, lost_slots_key};
 pub use requests::{Answer, Command, Outcome, Refusal, Request};
 pub use services::{
     Failure, NodeReadiness, ReadyState, RequestStatus, ResourceState, ResourceStatus, ServiceStatus, with_cause,

@@ -327,7 +327,8 @@ impl NodeStep<'_> {
         let ctx = self.ctx;
         let name = self.node;
         let in_standby = |status: &ClusterStatus, own: &NodeStatus| {
-            own.standby.then(|| sentence!("{name} is in standby", name).into()).or_else(|| self.served.lack_in(status))
+            let standby = own.standby.then(|| sentence!("{name} is in standby", name).into());
+            standby.or_else(|| self.served.lack_in(status)).or_else(|| awaited_slots(status, name))
         };
         let deadline = ctx.cluster.deadline(MOVE_WAIT);
         loop {
@@ -430,6 +431,12 @@ fn outdated_copy<'a>(status: &ClusterStatus, service: &'a ServiceStatus) -> Opti
     let database = service.database.as_ref().filter(|_| service.state == ServiceState::Started && !service.frozen)?;
     let outdated = database.copies.iter().filter(|copy| !matches!(copy.role, Primary | Streaming));
     outdated.map(|copy| &copy.node).find(|name| status.node(name).is_some_and(|node| !node.standby))
+}
+
+/// A former primary needs a while to get its replication slots back, and the next switchover would be refused.
+fn awaited_slots(status: &ClusterStatus, node: &NodeName) -> Option<Text> {
+    let mut losses = status.services.iter().flat_map(|service| status.open_slot_losses(service));
+    losses.find(|loss| loss.node == node && !loss.is_lasting()).map(|loss| loss.cause().into())
 }
 
 fn not_drained(status: &ClusterStatus, own: &NodeStatus) -> Option<Text> {

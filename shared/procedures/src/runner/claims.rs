@@ -93,8 +93,11 @@ async fn predict(cluster: &dyn Cluster, view: &View, node: &NodeName, risk: Risk
     if risk == Risk::Outage {
         return Ok(None);
     }
-    let standby = Assumption::Request { command: Command::Standby { node: node.clone() } };
-    let changes = cluster.predict(&standby).await?.changes;
+    let command = Command::Standby { node: node.clone() };
+    if let Some(refusal) = view.live().and_then(|status| status.slot_refusal(&command)) {
+        return Ok(Some(refusal.into()));
+    }
+    let changes = cluster.predict(&Assumption::Request { command }).await?.changes;
     let stranded = changes.iter().find(|change| change.from.1.is_some() && change.to.1.is_none());
     Ok(stranded.map(|change| {
         let service = change.service.bare();

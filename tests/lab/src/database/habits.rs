@@ -77,18 +77,33 @@ impl DatabaseCluster {
         Ok(batch)
     }
 
-    /// PostgreSQL with `wal_level=logical`: a client of a logical slot that stops confirming.
+    /// PostgreSQL with `wal_level=logical`: a client of a logical slot that stops confirming. The loss of its slot is
+    /// accepted.
     pub fn begin_logical_client(&self, primary: usize) -> Result<BackgroundCommand> {
         self.local(
             primary,
             "select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = 'reader';",
         )?;
-        let command =
-            "setpriv --reuid postgres pg_recvlogical -d app -S reader --create-slot --start --no-loop -f /dev/null";
+        // From version 17 on, the cluster would disconnect the client of any other slot than a failover slot.
+        let failover = if self.local(primary, "show server_version_num;")?.as_str() < "170000" {
+            ""
+        } else {
+            ", failover => true"
+        };
+        self.local(
+            primary,
+            &format!("select pg_create_logical_replication_slot('reader', 'test_decoding'{failover});"),
+        )?;
+        let command = "setpriv --reuid postgres pg_recvlogical -d app -S reader --start --no-loop -f /dev/null";
         let client = self.begin(primary, &format!("cd /; exec {command}"))?;
         let streams = "select count(*) from pg_stat_replication where application_name = 'pg_recvlogical' and state = 'streaming';";
         self.wait_answer(primary, streams, "1")?;
         self.sh(primary, "pkill -STOP -n -x pg_recvlogical")?;
+        self.wait(primary, "the slot", |status| status.primary_slots()?.first().map(drop))?;
+        let accept = "! clustat --problems | grep -q lost-slots || \
+            { clusvcadm --accept-risk failover/service:db/lost-slots --reason test; false; }";
+        let is_accepted = || self.cluster.lab.sh_ok(Endpoint::Host(primary), accept).ok();
+        self.explained(wait_for("the acceptance of the risk", self.limit, is_accepted))?;
         Ok(client)
     }
 }

@@ -64,6 +64,7 @@ mod redis;
 mod releases;
 mod remains;
 mod renames;
+mod replication_slots;
 mod restarts;
 mod restores;
 mod sbd;

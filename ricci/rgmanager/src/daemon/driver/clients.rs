@@ -197,6 +197,7 @@ impl Driver {
         self.stalls.complete(&mut status);
         self.add_evidence(&mut status);
         self.files.follow_status(&status);
+        self.databases.follow_status(&status);
         self.clients.feed.publish(status);
         self.clients.gathering = (begun.elapsed() * GATHERING_PER_COST).min(limit).max(STATUS_GATHERING);
     }

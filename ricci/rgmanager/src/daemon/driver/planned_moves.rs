@@ -181,6 +181,11 @@ impl Driver {
         if let Some(refusal) = crate::databases::versions::refuse_move(&status, command) {
             return Some(refusal);
         }
+        // Scripts get the code of a move that has failed and returned.
+        let code = if command.service().is_some() { ResultCode::OriginalOwner } else { ResultCode::Failure };
+        if let Some(text) = status.slot_refusal(command) {
+            return Some(Refusal { code, text: text.into() });
+        }
         let accepted = &status.evidence.as_ref()?.accepted;
         self.moves(&status, command).into_iter().find_map(|(service, nodes)| {
             let fault = |node: &NodeName| {
@@ -197,8 +202,6 @@ impl Driver {
                 why,
                 word = shell_word(&service.name)
             );
-            // Scripts get the code of a move that has failed and returned.
-            let code = if command.service().is_some() { ResultCode::OriginalOwner } else { ResultCode::Failure };
             Some(Refusal { code, text: text.into() })
         })
     }

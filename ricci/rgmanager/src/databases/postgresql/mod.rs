@@ -16,6 +16,7 @@ mod requirements;
 mod session;
 mod settings;
 mod shutdown;
+mod slots;
 mod source;
 mod writers;
 
@@ -113,6 +114,7 @@ pub(super) struct Postgresql {
     /// The source is a standby, so the cluster waits for the position of this copy.
     catches_up: bool,
     has_dropped_slots: bool,
+    slots: slots::SlotMemory,
     is_paused: bool,
     progress: ReplayProgress,
     write_refusal: Option<String>,
@@ -258,6 +260,7 @@ impl Postgresql {
         }
         files.account.write(&files.layout.data.join("standby.signal"), "")?;
         files.unskip_timelines()?;
+        slots::forget(ctx, files)?;
         // Only an argument overrides `ALTER SYSTEM`.
         let raised = files.generated("raised.conf");
         let altered = files.auto_conf();
@@ -709,6 +712,7 @@ impl Server for Postgresql {
             tracing::warn!("database {}: cannot check the access rules: {why}", ctx.job.database.name);
         }
         self.tend_backups(ctx, &files);
+        Box::pin(self.tend_slots(ctx, &files)).await;
         self.note_password(&ctx.job.database, &files).await;
         ctx.reporter.note(|figures| figures.local_settings = files.local_settings());
         if self.survey.as_ref().is_none_or(JoinHandle::is_finished) {

@@ -20,7 +20,8 @@ pub(super) const REPLICATOR: &str = "rgmanager_replication";
 /// Lets root connect as `postgres`.
 pub(super) const IDENT: &str = "rgmanager root postgres\nrgmanager postgres postgres\n";
 
-pub(super) const MAIN: &str = "include 'settings.conf'\ninclude 'raised.conf'\ninclude 'role.conf'\n";
+pub(super) const MAIN: &str =
+    "include 'settings.conf'\ninclude_if_exists 'slots.conf'\ninclude 'raised.conf'\ninclude 'role.conf'\n";
 
 /// A standby that does not exist, so that commits wait.
 const NOBODY: &str = "ANY 1 (\"no standby\")";
