@@ -104,6 +104,11 @@ pub enum Notice {
         volume: String,
         former: String,
     },
+    /// Containers that somebody started beside the service wrote to an unnamed volume, whose copy is at this path.
+    WrittenByHand {
+        volume: String,
+        copy: String,
+    },
     /// The newest data of a volume is in Docker's own folder.
     NotStored {
         volume: String,

@@ -83,6 +83,20 @@ pub(super) fn texts(
                 present = format!("{}/{volume}", application.volumes_folder())
             ),
         ),
+        Notice::WrittenByHand { volume, copy } => (
+            sentence!(
+                "Containers of {name} that were started by hand wrote to a separate volume; its data is in {copy}",
+                name,
+                copy
+            ),
+            sentence!(
+                "The service uses the data in {present}. Copy the files that you need, and then delete {copy} on \
+                 {node}",
+                present = format!("{}/{volume}", application.volumes_folder()),
+                copy,
+                node
+            ),
+        ),
         Notice::NotStored { volume } => (
             sentence!(
                 "The newest data of the volume {volume} is only on {node}, so {name} cannot fail over",

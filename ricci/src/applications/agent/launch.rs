@@ -5,11 +5,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use management::setup::applications::project::managed;
+use management::setup::applications::project::{ManagedVolume, managed};
 use management::setup::applications::selection::{self, Names};
 use model::conf::services::compose::Application;
 use node::applications::compose::{self, ComposeRecord, ExpectedContainers, FileCheck, Phase, SERVICE, uptime};
-use node::applications::docker;
+use node::applications::docker::{self, Container};
 use node::corosync::conf;
 
 use super::budget::Budget;
@@ -105,12 +105,14 @@ impl Action<'_> {
     ) -> Result<()> {
         let application = self.application;
         let mut kept = project.kept();
-        volumes::note_newer(application, &kept, !record.parts.is_empty()).await?;
+        let before = volumes::started_containers(application).await?;
+        volumes::note_newer_of(application, &kept, !record.parts.is_empty(), &before).await?;
         volumes::require_data(application, &kept).await?;
         images::note_others(application, &project)?;
         record.phase = Phase::Removing;
         record.write(application)?;
         self.take_down(record).await?;
+        self.keep_unnamed_volumes(&kept, &before).await;
         self.store_volumes().await?;
         // The newer volume may have been removed meanwhile.
         volumes::require_data(application, &kept).await?;
@@ -146,6 +148,27 @@ impl Action<'_> {
         record.additions = None;
         record.write(application)?;
         self.bring_up(record).await
+    }
+
+    /// After the stop of containers that somebody has started while the service did not run here. Their unnamed volumes
+    /// are new ones, which no later start would find.
+    pub(super) async fn store_volumes_of(&self, removed: &[Container]) -> Result<()> {
+        let application = self.application;
+        let Some(config) = ProjectRecord::read(application).config else { return Ok(()) };
+        let mut kept = PreparedProject::of(application, config).await?.project.kept();
+        kept.retain(|volume| volume.anonymous.is_some());
+        volumes::note_newer_of(application, &kept, false, removed).await?;
+        self.keep_unnamed_volumes(&kept, removed).await;
+        self.store_volumes().await
+    }
+
+    /// If that fails, the data stays in Docker's own folder.
+    async fn keep_unnamed_volumes(&self, kept: &[ManagedVolume], removed: &[Container]) {
+        self.budget.allow(COPY_WAIT);
+        if let Err(error) = Box::pin(volumes::keep_unnamed(self.application, kept, removed)).await {
+            docker_compose::log(self.application, &format!("cannot store an unnamed volume: {error:#}")).await;
+        }
+        self.budget.allow(Duration::ZERO);
     }
 
     /// Copies the volumes that have newer data into the data folder. No container may run.

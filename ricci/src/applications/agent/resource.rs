@@ -107,9 +107,15 @@ async fn stop(action: &Action<'_>, record: Option<ComposeRecord>) -> Result<()> 
                 drop(images::restore_tag(application, part, id).await);
             }
         }
+        let mut foreign = volumes::started_containers(application).await.unwrap_or_default();
+        foreign.retain(|it| compose::is_by_hand(it) && it.mounts().iter().any(volumes::is_unnamed));
         action.take_down(&record).await?;
         if was_started {
             drop(action.store_volumes().await);
+        } else if !foreign.is_empty()
+            && let Err(error) = Box::pin(action.store_volumes_of(&foreign)).await
+        {
+            docker_compose::log(application, &format!("cannot store an unnamed volume: {error:#}")).await;
         }
     }
     Ok(ComposeRecord::remove(application)?)

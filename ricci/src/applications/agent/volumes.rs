@@ -22,6 +22,8 @@ use crate::storage::tree_copy::{self, Pass};
 
 /// The former data of volumes that were created anew.
 const REPLACED: &str = "replaced";
+/// The unnamed volumes of containers that somebody started beside the service.
+const BY_HAND: &str = "by-hand";
 
 /// Volumes of one node that have newer data than the data folder.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -61,6 +63,11 @@ pub(crate) async fn in_docker(volume: &ManagedVolume, containers: &[Container]) 
     Ok(docker::volume(name).await?.and_then(|found| Some((name.clone(), found.own_folder?))))
 }
 
+/// Docker gives such a volume 64 random digits as its name.
+pub(super) fn is_unnamed(mount: &docker::Mount) -> bool {
+    mount.kind == "volume" && mount.name.len() == 64 && mount.name.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
 pub(super) fn rename(from: &Path, to: &Path) -> Result<()> {
     let renamed = std::fs::rename(from, to).and_then(|()| std::fs::File::open(to.parent().unwrap_or(to))?.sync_all());
     renamed.with_context(|| format!("cannot rename {} to {}", from.display(), to.display()))
@@ -74,9 +81,12 @@ pub(super) fn set_aside(application: &Application, name: &str, place: &str) -> R
         drop(std::fs::remove_dir(&present));
         return Ok(());
     }
-    atomic_files::create_folder(&place, 0o700)?;
-    let free = (1..).map(|number| place.join(format!("{name}.{number}"))).find(|it| !it.exists()).unwrap_or_default();
-    rename(Path::new(&present), &free)
+    rename(Path::new(&present), &free_path(&place, name)?)
+}
+
+fn free_path(place: &Path, name: &str) -> Result<PathBuf> {
+    atomic_files::create_folder(place, 0o700)?;
+    Ok((1..).map(|number| place.join(format!("{name}.{number}"))).find(|it| !it.exists()).unwrap_or_default())
 }
 
 /// Names the source of a folder that is a mere copy. No other folder is ever overwritten.
@@ -142,14 +152,29 @@ pub(crate) fn write_newer(application: &Application, volumes: BTreeMap<String, S
 /// Finds the volumes that somebody has created in Docker's own folder, as `down -v` and `up` do. They count only if no
 /// other node has run the application since. `is_owner`: this node runs it now.
 pub(super) async fn note_newer(application: &Application, kept: &[ManagedVolume], is_owner: bool) -> Result<()> {
-    let before = newer(application)?;
-    let memory = ProjectRecord::read(application);
+    note_newer_of(application, kept, is_owner, &started_containers(application).await?).await
+}
+
+/// The containers that may have written to their volumes.
+pub(super) async fn started_containers(application: &Application) -> Result<Vec<Container>> {
     let mut containers = docker_compose::containers(application).await?;
     containers.retain(|it| it.state != "created" && !compose::is_one_off(it));
+    Ok(containers)
+}
+
+/// As `note_newer`, for containers that may have been removed since.
+pub(super) async fn note_newer_of(
+    application: &Application,
+    kept: &[ManagedVolume],
+    is_owner: bool,
+    containers: &[Container],
+) -> Result<()> {
+    let before = newer(application)?;
+    let memory = ProjectRecord::read(application);
     let mut all = before.clone();
     let was_last = memory.node == hostname();
     for volume in kept {
-        let Some((name, source)) = in_docker(volume, &containers).await? else { continue };
+        let Some((name, source)) = in_docker(volume, containers).await? else { continue };
         let is_mounted = containers.iter().flat_map(Container::mounts).any(|it| it.name == name);
         let has_served = (is_owner || was_last) && is_mounted;
         // A forgotten volume of this node is no substitute for deleted data.
@@ -161,6 +186,24 @@ pub(super) async fn note_newer(application: &Application, kept: &[ManagedVolume]
         }
     }
     if all == before { Ok(()) } else { write_newer(application, all) }
+}
+
+/// Copies the unnamed volumes of these removed containers beside the data, unless they are `newer`. Nothing else leads
+/// to such a volume once its container is gone.
+pub(super) async fn keep_unnamed(
+    application: &Application,
+    kept: &[ManagedVolume],
+    removed: &[Container],
+) -> Result<()> {
+    let newer = newer(application)?;
+    for volume in kept.iter().filter(|it| it.anonymous.is_some() && !newer.contains_key(&it.name)) {
+        let Some((_, source)) = in_docker(volume, removed).await?.filter(|(_, source)| !is_empty(source)) else {
+            continue;
+        };
+        let target = free_path(&notes::path(application, BY_HAND), &volume.name)?;
+        Box::pin(tree_copy::copy(&application.project, Path::new(&source), &target, Pass::Last)).await?;
+    }
+    Ok(())
 }
 
 /// Copies one of `newer` into the data folder, and keeps the former data beside it.
@@ -273,12 +316,15 @@ pub(super) async fn notices(
     all: &[ContainerObservation],
 ) -> Result<Vec<Notice>> {
     let mut notices = Vec::from_iter(newer(application)?.into_keys().map(|volume| Notice::NotStored { volume }));
-    for former in
-        std::fs::read_dir(notes::path(application, REPLACED)).into_iter().flatten().flatten().map(|it| it.path())
-    {
-        let volume = former.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        notices.push(Notice::TwoSets { volume, former: former.display().to_string() });
-    }
+    let set_aside = |place| {
+        let paths =
+            std::fs::read_dir(notes::path(application, place)).into_iter().flatten().flatten().map(|it| it.path());
+        paths.map(|path| {
+            (path.file_stem().unwrap_or_default().to_string_lossy().into_owned(), path.display().to_string())
+        })
+    };
+    notices.extend(set_aside(REPLACED).map(|(volume, former)| Notice::TwoSets { volume, former }));
+    notices.extend(set_aside(BY_HAND).map(|(volume, copy)| Notice::WrittenByHand { volume, copy }));
     if application.store_path().is_some() && !is_empty(&application.without_store().volumes_folder()) {
         notices.push(Notice::UnusedVolumes);
     }

@@ -233,3 +233,32 @@ fn failed_or_interrupted_adoption_starts_the_containers_again() -> Result<()> {
         expect_runs(shop, 1, 1)
     })
 }
+
+#[test]
+fn unnamed_volume_that_was_written_beside_the_cluster_is_never_dropped() -> Result<()> {
+    tell(|cluster, shop| {
+        shop.start_by_hand(1)?;
+        extend(shop, "services: {web: {volumes: [/cache]}}")?;
+        compose(shop, 1, "up -d; docker exec shop-web-1 touch /cache/old")?;
+        adopt(shop)?;
+        let by_hand = |host, file: &str| {
+            shop.sh(host, "systemctl stop rgmanager")?;
+            compose(shop, host, &format!("up -d; docker exec shop-web-1 touch /cache/{file}"))?;
+            shop.sh(host, "systemctl start --no-block rgmanager")?;
+            cluster.wait_members(host, &[1, 2], SOON)
+        };
+        // The node that ran the service last has its newest data.
+        shop.sh(1, "clusvcadm -d shop")?;
+        by_hand(1, "new")?;
+        shop.shows(1, RUNNING, NONE)?;
+        shop.shows(1, "clusvcadm -e shop -m node2; clustat -s shop", "started")?;
+        ensure!(shop.sh(2, "docker exec shop-web-1 ls /cache")? == "new\n", "the service is back on its former volume");
+        shop.shows(2, PROBLEMS, "was re-created; its previous data is in")?;
+        shop.sh(2, &format!("ls {DATA}/replaced/*/old"))?;
+
+        // The owner keeps its data.
+        by_hand(1, "stray")?;
+        shop.shows(2, PROBLEMS, "that were started by hand wrote to a separate volume")?;
+        shop.sh(2, &format!("ls {DATA}/by-hand/*/stray; docker exec shop-web-1 ls /cache/new")).map(drop)
+    })
+}
