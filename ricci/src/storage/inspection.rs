@@ -35,6 +35,7 @@ pub(crate) async fn inspect(app: &App, subjects: InspectionRequest) -> Result<In
     let device = found.device.display().to_string();
     let mut inspection = Inspection {
         mountpoint: examine(&mountpoint).await?,
+        copies_files: true,
         mount_unit: mount_unit(&mountpoint).await,
         marked_mounted: marked_mounted(&found).await,
         users: claims::users(&found.claimable()).await,

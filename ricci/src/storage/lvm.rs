@@ -114,6 +114,17 @@ pub(super) async fn create_volume(
     Ok(())
 }
 
+/// Activates a volume group that belongs to this node, for `work` on it.
+pub(super) async fn while_active<T>(
+    group: &str,
+    work: impl Future<Output = Result<T, ApiError>>,
+) -> Result<T, ApiError> {
+    run("lvm", &["vgchange", "--activate", "y", group]).await?;
+    let done = work.await;
+    let deactivated = run("lvm", &["vgchange", "--activate", "n", group]).await;
+    done.and_then(|done| deactivated.map(|_| done))
+}
+
 /// Enlarges a volume and its mounted file system.
 pub(super) async fn grow(group: &str, volume: &str, size_mb: u64) -> Result<Sentence, ApiError> {
     let name = format!("{group}/{volume}");

@@ -164,6 +164,7 @@ fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<ServiceFromTempl
         space: fields.optional("a-folder-space"),
         mountpoint: fields.optional("a-fs-mountpoint"),
         source: fields.optional("source").filter(|_| fields.text("data") != "local").map(NodeName::from),
+        local: fields.optional("a-fs-local"),
         unit: fields.optional("a-program-unit"),
         units: joined(fields.all("further-unit"), fields.optional("a-program-units")),
         files,

@@ -382,7 +382,13 @@ async fn failing_client_check_is_reported_once_although_its_service_restarts() {
     use model::status::ClientCheckState::{NoAnswer, Waiting};
     let mut stage = healthy().await;
     let app = stage.luci.app.clone();
-    let fields = [("template", "redis"), ("name", "shop"), ("a-ip-address", "10.0.0.6"), ("save", "now")];
+    let fields = [
+        ("template", "redis"),
+        ("name", "shop"),
+        ("a-ip-address", "10.0.0.6"),
+        ("a-fs-local", "/var/lib/redis"),
+        ("save", "now"),
+    ];
     let task = stage.create_from_template(&fields).await;
     stage.browser.wait_for(&task, "data-test=\"task-done\"").await;
     let (hook, _messages) = recorder("").await;

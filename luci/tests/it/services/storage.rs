@@ -122,6 +122,15 @@ async fn password_of_a_target_goes_to_the_nodes_and_not_to_the_database() {
     let wrong = json!({ "plan": "grow-volume", "group": "mail", "volume": "data", "add_mb": 1_000_000 });
     let answer = stage.browser.json("POST", "/api/v1/clusters/alpha/storage", &token, &[], &wrong).await;
     assert!(answer.status == 422 && answer.body.contains("The volume group mail has 20 GB free"), "{}", answer.body);
+
+    stage.add_service("web").await;
+    let mut hiding = json!({ "plan": "create-volume", "disk": "0x6001405b2", "group": "web", "volume": "data",
+        "file_system": "ext4", "mountpoint": "/var/www/html", "service": "service:web" });
+    let answer = stage.browser.json("POST", "/api/v1/clusters/alpha/storage", &token, &[], &hiding).await;
+    assert!(answer.status == 422 && answer.body.contains("hides the files in /var/www/html"), "{}", answer.body);
+    hiding["accept"] = true.into();
+    let answer = stage.browser.json("POST", "/api/v1/clusters/alpha/storage", &token, &[], &hiding).await;
+    assert!(answer.status == 202 && answer.body.contains("hidden-files"), "{}", answer.body);
 }
 
 #[tokio::test]

@@ -192,15 +192,21 @@ async fn faults_of_a_node_are_named_and_nothing_is_changed() {
 }
 
 #[tokio::test]
-async fn data_on_a_local_disk_gets_a_warning_in_every_language() {
+async fn database_on_local_disks_is_refused_in_every_language_unless_its_directory_is_entered() {
     let mut stage = cluster().await;
     let fields = [("template", "postgresql"), ("name", "db"), ("a-ip-address", "10.0.0.6")];
-    let review = stage.review(&fields).await.text();
-    assert!(review.contains("The data in /var/lib/postgresql stays on the local disk of each node"), "{review}");
+    let refused = stage.review(&fields).await;
+    assert!(refused.status == 422 && refused.hidden("accept").is_none(), "{}", refused.text());
     assert!(
-        review.contains("choose a replicated folder or a shared disk below") && !review.contains("ccs"),
-        "{review}"
+        stage
+            .review(&[&fields[..], &[("a-fs-local", "/var/lib/postgresql/")]].concat())
+            .await
+            .hidden("accept")
+            .is_some()
     );
+    let review = refused.text();
+    assert!(review.contains("The data in /var/lib/postgresql stays on the local disk of each node"), "{review}");
+    assert!(review.contains("Choose a replicated folder or a shared disk.") && !review.contains("ccs"), "{review}");
     for language in ["zh-CN", "zh-TW"] {
         stage.done("/account", "/account/preferences", &[("language", language)]).await;
         let page = stage.review(&fields).await.body;

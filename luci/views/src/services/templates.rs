@@ -32,6 +32,7 @@ pub const ENTRIES: &[(&str, &str, &str)] = &[
     ("size", "fs-size", ""),
     ("space", "folder-space", ""),
     ("mountpoint", "fs-mountpoint", "fs"),
+    ("local", "fs-local", ""),
     ("unit", "program-unit", "systemd"),
     ("units", "program-units", ""),
     ("files", "program-files", ""),
@@ -61,8 +62,8 @@ fn entries(template: ServiceTemplate) -> [&'static [&'static str]; 2] {
     use ServiceTemplate::{Apache, Mariadb, Nfs, Nginx, Postgresql, Redis, Samba, Script, Systemd, Vm};
     match template {
         Apache | Nginx => [&["address"], &["page", "units", "files", "mountpoint", "space"]],
-        Mariadb | Samba => [&["address"], &["units", "files", "mountpoint", "space"]],
-        Postgresql | Redis => [&["address"], &["unit", "units", "files", "mountpoint", "space"]],
+        Mariadb | Samba => [&["address"], &["units", "files", "mountpoint", "space", "local"]],
+        Postgresql | Redis => [&["address"], &["unit", "units", "files", "mountpoint", "space", "local"]],
         Nfs => [&["address", "target"], &["mountpoint", "space", "options"]],
         Systemd => [&["address", "unit"], &["port", "page", "units", "files", "mountpoint", "space"]],
         Script => [&["address", "file"], &["port", "page", "units", "files", "mountpoint", "space"]],
@@ -74,6 +75,7 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
     let is_server = template.server().is_some();
     let required = match key {
         "unit" | "file" => !is_server,
+        "target" => true,
         _ => false,
     };
     let mut field = match mapping::kind(kind).and_then(|kind| kind.attribute(key)) {
@@ -86,6 +88,7 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
                 "interface" => ("Network interface", Widget::Text),
                 "size" => ("Size of the replicated folder", Widget::Text),
                 "space" => ("Space for the replicas", Widget::Text),
+                "local" => ("Data that stays on each node", Widget::Text),
                 "units" => ("Additional units", Widget::Text),
                 "files" => ("Additional files to synchronize", Widget::Text),
                 "files_from" => ("Use the files of", Widget::Options),
@@ -110,6 +113,11 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
         "files" => (super::reviewed::FILES_HELP, ""),
         "files_from" => (super::reviewed::FILES_FROM_HELP, ""),
         "mountpoint" => ("Default: the server program's data directory, or a new directory in /srv.", ""),
+        "local" => (
+            "Without a replicated folder or a shared disk, enter the server's data directory to confirm that clients \
+             may see other data after a failover.",
+            "",
+        ),
         "unit" if is_server => ("Default: the systemd unit that your Linux distribution provides for this server.", ""),
         "units" => (
             "Additional systemd units that run together with the server, such as PHP-FPM or a timer. Separate \
@@ -145,10 +153,9 @@ fn entry(template: ServiceTemplate, (key, name, kind): (&str, &str, &str), value
             "rtb-0123456789abcdef0",
         ),
         "probe_port" => (super::databases::PROBE_HELP, "8008"),
-        "target" => (
-            "The clients that may mount the NFS export. Default: all machines in the subnet of the floating IP.",
-            "10.0.0.0/24",
-        ),
+        "target" => {
+            ("The machine or network that may mount the NFS export. NFS does not ask for a password.", "10.0.0.0/24")
+        }
         _ => return Field { name: name.into(), hides_name: true, value, ..field },
     };
     Field { name: name.into(), hides_name: true, value, help: help.into(), placeholder: example.into(), ..field }

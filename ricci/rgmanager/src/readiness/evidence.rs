@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::{FailoverPrediction, SilentMethods};
 use management::health::diagnosis::facts::NodeFacts;
 use management::health::diagnosis::{hazards, no_heartbeats};
-use management::health::slow_board_hazard;
+use management::health::{local_data_hazard, slow_board_hazard};
 use model::agents::fence_targets::switches_guests;
 use model::agents::sbd;
 use model::attributes::Values;
@@ -367,6 +367,10 @@ impl EvidenceLedger {
             cluster.fencing.extend(methods.filter_map(|method| self.of_method(node, method, status.at)));
         }
         cluster.hazards.extend(cluster.fencing.iter().filter_map(|method| slow_board_hazard(conf, method)));
+        for service in &status.services {
+            let last_node = service.owner.as_ref().or(service.last_owner.as_ref());
+            cluster.hazards.extend(last_node.and_then(|node| local_data_hazard(conf, &service.name, node)));
+        }
         let is_current = self.is_prediction_current();
         for service in &mut status.services {
             let evidence = conf.service(&service.name).and_then(|it| self.of_service(service, it, &cluster, status.at));

@@ -10,7 +10,7 @@ use axum::Json;
 use axum::extract::{Extension, State};
 use machine::atomic_files::{self, off_loop};
 use management::setup::folders::{
-    self, DataState, FolderData, FolderFacts, FolderQuery, FolderStep, secret_name, state_text,
+    self, DataState, FolderData, FolderFacts, FolderQuery, FolderStep, VolumePass, secret_name, state_text,
 };
 use management::setup::storage::{drbd, size_text};
 use management::wire::api::StorageStepResult;
@@ -99,6 +99,9 @@ pub(crate) async fn step(
             FolderStep::Abort { name } | FolderStep::PrepareFill { name } | FolderStep::PrepareUnpack { name } => {
                 end_copy(&app, name).await?
             }
+            FolderStep::FillVolume { group, volume, .. } => {
+                end_copy(&app, &VolumePass::copy_name(group, volume)).await?
+            }
             _ => app.storage.lock().await,
         };
         Box::pin(perform(&app, step)).await
@@ -130,6 +133,9 @@ async fn perform(app: &App, step: FolderStep) -> Result<Sentence, ApiError> {
         }
         FolderStep::PrepareFill { name } => Box::pin(fill(app, &name, Pass::First)).await,
         FolderStep::Fill { name } => Box::pin(fill(app, &name, Pass::Last)).await,
+        FolderStep::FillVolume { group, volume, mountpoint, pass } => {
+            Box::pin(fill_volume(app, (&group, &volume), &mountpoint, pass)).await
+        }
         FolderStep::Enlarge { name, size_mb } => space::enlarge(&name, size_mb).await,
         FolderStep::Resize { name } => Box::pin(resize(&name)).await,
         FolderStep::PrepareUnpack { name } => Box::pin(prepare_unpack(&name)).await,
@@ -152,8 +158,8 @@ async fn perform(app: &App, step: FolderStep) -> Result<Sentence, ApiError> {
 async fn copy(name: &str, source: &str, target: &str, pass: Pass) -> Result<(), ApiError> {
     tree_copy::copy(name, Path::new(source), Path::new(target), pass).await.map_err(|error| {
         ApiError::refused(sentence!(
-            "cannot copy the files of the replicated folder {name}: {why}",
-            name,
+            "cannot copy the files in {directory}: {why}",
+            directory = source,
             why = format!("{error:#}")
         ))
     })
@@ -174,30 +180,68 @@ pub(crate) async fn copy_in(name: &str, pass: Pass) -> Result<Sentence, ApiError
             all = parts(&mountpoint).await?;
         }
         for (part, place) in &all {
-            if pass == Pass::First {
-                copy(name, place, part, pass).await?;
-                continue;
-            }
-            require_at_rest(place).await?;
-            mount_points::record_copy(Path::new(place)).await?;
-            copy(name, place, part, pass).await?;
-            require_at_rest(place).await?;
+            copy_from_mount_point(name, place, part, pass).await?;
         }
         Ok(())
     };
     work_mount::while_at_work(&device, Box::pin(work)).await?;
-    let root = mountpoint.clone();
+    Ok(copied(&mountpoint, &device, pass).await)
+}
+
+async fn fill_volume(
+    app: &App,
+    (group, volume): (&str, &str),
+    mountpoint: &str,
+    pass: VolumePass,
+) -> Result<Sentence, ApiError> {
+    let name = VolumePass::copy_name(group, volume);
+    let device = format!("/dev/{name}");
+    let has_data = || {
+        ApiError::refused(sentence!(
+            "a service may have used {device}, so its files are not replaced; cancel this task, and add the volume \
+             again",
+            device
+        ))
+    };
+    if storage::configured_groups(app).await?.contains(group) {
+        return Err(has_data());
+    }
+    let work = async {
+        let pass = match pass {
+            VolumePass::RequireEmpty if mount_points::has_files(Path::new(WORK)) => return Err(has_data()),
+            VolumePass::RequireEmpty => return Ok(sentence!("the data is ready")),
+            VolumePass::First => Pass::First,
+            VolumePass::Last => Pass::Last,
+        };
+        copy_from_mount_point(&name, mountpoint, WORK, pass).await?;
+        Ok(copied(mountpoint, &device, pass).await)
+    };
+    storage::lvm::while_active(group, Box::pin(work_mount::while_at_work(&device, Box::pin(work)))).await
+}
+
+async fn copy_from_mount_point(name: &str, mountpoint: &str, target: &str, pass: Pass) -> Result<(), ApiError> {
+    if pass == Pass::First {
+        return copy(name, mountpoint, target, pass).await;
+    }
+    require_at_rest(mountpoint).await?;
+    mount_points::record_copy(Path::new(mountpoint)).await?;
+    copy(name, mountpoint, target, pass).await?;
+    require_at_rest(mountpoint).await
+}
+
+async fn copied(mountpoint: &str, device: &str, pass: Pass) -> Sentence {
+    let root = mountpoint.to_owned();
     let programs = off_loop(move || machine::open_files::working_in(Path::new(&root))).await.join(", ");
     if pass == Pass::First || programs.is_empty() {
-        return Ok(sentence!("{directory} copied to {device}", directory = mountpoint, device));
+        return sentence!("{directory} copied to {device}", directory = mountpoint, device);
     }
-    Ok(sentence!(
+    sentence!(
         "{directory} copied to {device}; these programs continue to use the original files until you restart \
              them: {programs}",
         directory = mountpoint,
         device,
         programs
-    ))
+    )
 }
 
 /// A program outside of the service would keep writing to the originals.

@@ -43,6 +43,7 @@ pub(super) fn of_hazard(CheckResult { code, node, .. }: &CheckResult) -> Sentenc
         CheckCode::NoStartGuard => sentence!("A package upgrade or a manual start can run a service twice"),
         CheckCode::LeavesUnits => sentence!("A move can leave a part of a service running on the old node"),
         CheckCode::MountedAtBoot => sentence!("A reboot of {node} can destroy a file system", node),
+        CheckCode::LocalData => sentence!("Clients lose access to their data if the service leaves {node}", node),
         CheckCode::NotEnabled => sentence!("{node} cannot take over services after a reboot", node),
         CheckCode::MtuDiffers | CheckCode::LargePacketsLost => sentence!("The network can stall the cluster"),
         CheckCode::NoHeartbeats | CheckCode::SlowFenceDevice => sentence!("A failover takes longer than necessary"),

@@ -18,6 +18,8 @@ use crate::sentence::Sentence;
 pub const GUARD_STARTS: &str = "guard_starts";
 /// The attribute of a service whose processes may outlive a stop.
 pub const ALLOW_LEFTOVERS: &str = "allow_leftovers";
+/// The attribute of a service whose server has no storage of the cluster on purpose.
+pub const LOCAL_DATA: &str = "local_data";
 
 /// A unit that cluster.conf names, or that starts the same server as one of its agents.
 #[derive(Debug, Clone, PartialEq, Eq)]

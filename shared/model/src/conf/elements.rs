@@ -361,6 +361,13 @@ const SERVICE: &[Attribute] = &[
              unit, unless you specify 0.",
     ),
     attribute(
+        "local_data",
+        Values::OnOff("1", "0"),
+        "With 1, the cluster does not report that the data of the service's database or file server stays on \
+             each node.",
+    )
+    .default("0"),
+    attribute(
         "require_fencing",
         Values::OnOff("1", "0"),
         "With 0, the service fails over as soon as its IP addresses stop responding, without waiting for \
@@ -385,8 +392,8 @@ const SERVICE: &[Attribute] = &[
     ),
 ];
 
-/// Without the last five, which concern servers.
-const MACHINE: &[Attribute] = SERVICE.split_at(SERVICE.len() - 5).0;
+/// Without the last six, which concern servers.
+const MACHINE: &[Attribute] = SERVICE.split_at(SERVICE.len() - 6).0;
 
 /// Attributes of `<require>` and `<prefer>`.
 const CONDITION: &[Attribute] = &[

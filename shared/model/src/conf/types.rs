@@ -322,6 +322,9 @@ pub struct Service {
     /// `guard_starts="0"`. A service with neither value is older than the rule that adds the guard.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub declines_guard: bool,
+    /// `local_data`: its server has no storage of the cluster on purpose.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_local_data: bool,
     /// `allow_leftovers`: processes of its servers may outlive a stop.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allows_leftovers: bool,
@@ -473,6 +476,7 @@ impl Service {
             guards_starts: false,
             declines_guard: false,
             allows_leftovers: false,
+            keeps_local_data: false,
             skips_fencing: false,
             files: service_files::FileSet::default(),
             targets: None,

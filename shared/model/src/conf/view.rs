@@ -25,7 +25,7 @@ use crate::agents::fence_names::{is_same_argument, translated};
 use crate::agents::footprint;
 use crate::agents::kinds::AttributeMapping;
 use crate::agents::mapping::{self, is_true};
-use crate::agents::servers::{ALLOW_LEFTOVERS, GUARD_STARTS};
+use crate::agents::servers::{ALLOW_LEFTOVERS, GUARD_STARTS, LOCAL_DATA};
 use crate::ids::{ConfVersion, DomainName, NodeId, NodeName, ResourceName, ServiceName};
 use crate::sentence;
 use crate::sentence::Text;
@@ -421,6 +421,7 @@ impl Reader<'_> {
         let [require, prefer] = [REQUIRE, PREFER].map(|kind| placement::conditions(self.document, element, kind));
         Some(Service {
             instance: instance.map(|instance| ServiceName::from(format!("service:{instance}"))),
+            keeps_local_data: attribute(LOCAL_DATA).is_some_and(is_true),
             tags: tags::read(attribute("tags").unwrap_or_default()),
             domain: attribute("domain").map(DomainName::from),
             autostart: attribute("autostart")

@@ -74,6 +74,8 @@ pub enum CheckCode {
     /// A unit starts others that do not stop with it.
     LeavesUnits,
     MountedAtBoot,
+    /// A database or file server fails over without its data.
+    LocalData,
     NotEnabled,
     MtuDiffers,
     LargePacketsLost,
@@ -156,6 +158,7 @@ const TABLE: [CheckRow; CheckCode::Other as usize + 1] = {
         quiet(row(CheckCode::NoStartGuard, "no-start-guard", Hazards, Differs)),
         row(CheckCode::LeavesUnits, "leaves-units", Hazards, Failed),
         row(CheckCode::MountedAtBoot, "mounted-at-boot", Hazards, Failed),
+        row(CheckCode::LocalData, "local-data", Hazards, Failed),
         quiet(row(CheckCode::NotEnabled, "not-enabled", Hazards, Differs)),
         quiet(row(CheckCode::MtuDiffers, "mtu-differs", Hazards, Differs)),
         quiet(row(CheckCode::LargePacketsLost, "large-packets-lost", Hazards, Failed)),

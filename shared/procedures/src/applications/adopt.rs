@@ -100,6 +100,7 @@ async fn review_data(
 ) -> Result<(Review, Option<Layout>)> {
     let DataSharing::Replicated(folder) = &wanted.data else { return Ok((Review::default(), None)) };
     let mut folder = folder.clone();
+    folder.is_source_chosen = wanted.source.is_some();
     folder.source = Some(found.source.clone());
     let query = FolderQuery { name: folder.name.clone(), mountpoint: Some(folder.mountpoint.clone()) };
     let survey = crate::folders::survey(cluster, &folder.nodes, &query).await?;

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use futures_util::future::join_all;
 use management::setup::applications::{ApplicationSpec, DataSharing, HostNeeds, InspectedProject, StoreFacts, store};
-use management::setup::review::{Finding, warning};
+use management::setup::review::{Finding, Loss, loss};
 use model::conf::services::compose::{Application, NO_STORE, store_beside};
 use model::conf::types::{Conf, Service};
 use model::ids::{NodeName, ServiceName};
@@ -125,5 +125,5 @@ pub(super) async fn choose(
         false => sentence!("Afterwards, move the volumes with: ccs --movevolumes {name}", name),
     };
     let is_exposed = placed.store.is_none() && !project.kept().is_empty();
-    Ok((placed.store, is_exposed.then(|| warning(store::exposed_text(application), remedy))))
+    Ok((placed.store, is_exposed.then(|| loss(Loss::ExposedVolumes, store::exposed_text(application), remedy))))
 }

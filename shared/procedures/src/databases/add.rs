@@ -22,7 +22,7 @@ use crate::runner::failure::{Failure, Result, outdated};
 use crate::runner::preview::Preview;
 use crate::runner::procedure::{Preconditions, Procedure, Stage, called};
 use crate::steps::services::{Start, generate_secrets, is_saved};
-use crate::storage::refuse_errors;
+use crate::steps::storage::refuse_errors;
 
 /// The primary needs a moment to record that a standby has everything.
 const PROTECTION_WAIT: Duration = Duration::from_secs(30);

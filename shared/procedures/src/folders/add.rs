@@ -10,6 +10,7 @@ use model::sentence;
 use model::sentence::{Sentence, Text};
 use serde::{Deserialize, Serialize};
 
+use super::last_node;
 use crate::databases::add::{digest, require_in_service, require_same};
 use crate::runner::cluster::{Cluster, check_edits, model};
 use crate::runner::context::{Context, saved};
@@ -42,12 +43,6 @@ pub struct AddFolder {
     last_node: Option<NodeName>,
     /// The entries, and the `digest` of their review.
     accepted: (NewFolder, String),
-}
-
-async fn last_node(cluster: &dyn Cluster, service: &ServiceName) -> Option<NodeName> {
-    let view = cluster.view().await;
-    let own = view.live()?.service(service)?;
-    own.owner.clone().or_else(|| own.last_owner.clone())
 }
 
 /// Without a folder, the newest files are where the service last ran. A node that does not respond may have some.

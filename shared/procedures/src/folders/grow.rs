@@ -13,7 +13,7 @@ use crate::runner::context::Context;
 use crate::runner::failure::{Failure, Result};
 use crate::runner::preview::Preview;
 use crate::runner::procedure::{Preconditions, Procedure, Stage, called};
-use crate::storage::refuse_errors;
+use crate::steps::storage::refuse_errors;
 
 steps! {
     Enlarge = "folder-enlarge": "Enlarge the replica",

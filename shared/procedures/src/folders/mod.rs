@@ -21,7 +21,7 @@ use crate::runner::context::{Context, LOOK_EVERY};
 use crate::runner::failure::{Failure, Result};
 use crate::runner::task::NoteKey;
 use crate::steps::services::{Start, generate_secrets};
-use crate::storage;
+use crate::steps::storage;
 
 pub(crate) use files::*;
 
@@ -35,6 +35,13 @@ pub(crate) async fn survey(cluster: &dyn Cluster, nodes: &[NodeName], query: &Fo
     let facts = join_all(nodes.iter().map(|node| cluster.call(node, calls::INSPECT_FOLDER, query))).await;
     let folders = nodes.iter().cloned().zip(facts.into_iter().map(|facts| facts.map_err(|error| error.text())));
     Ok(Survey { folders: folders.collect(), storage: storage::facts(cluster).await? })
+}
+
+/// Where the service runs, or last ran.
+pub(crate) async fn last_node(cluster: &dyn Cluster, service: &ServiceName) -> Option<NodeName> {
+    let view = cluster.view().await;
+    let own = view.live()?.service(service)?;
+    own.owner.clone().or_else(|| own.last_owner.clone())
 }
 
 pub(crate) async fn store_key(ctx: &Context<'_>, layout: &Layout) -> Result<Text> {

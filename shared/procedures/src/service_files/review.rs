@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use management::setup::review::{Review, error, warning};
+use management::setup::review::{Loss, Review, error, loss, warning};
 use management::wire::service_files::{CompareFiles, FileDifferences, Programs, file_list};
 use model::conf::services::service_files::{FileSet, is_within, objection, read_paths};
 use model::conf::types::{Conf, Service};
@@ -265,21 +265,13 @@ impl SyncFiles {
             ));
         }
         missing.retain(|path| !(path.starts_with("/etc/systemd/") && path.ends_with(".d")));
-        if !missing.is_empty() {
-            let text = sentence!("{node} does not have {files}", node = from, files = file_list(&missing));
-            review.findings.push(warning(
-                text,
-                sentence!(
-                    "Check the spelling of the path. A file that is missing on this node will be missing on the \
-                     other nodes too."
-                ),
-            ));
-        }
+        let mut removes_files = false;
         for node in &self.others {
             let FileDifferences { mut replaced, different, mut of_node, .. } =
                 self.compare(cluster, node, Some(from)).await?;
             replaced.extend(of_node.extract_if(.., |path| self.also.iter().any(|also| is_within(path, also))));
             replaced.sort_by_key(|path| different.binary_search(path).is_err());
+            removes_files |= replaced.iter().any(|path| missing.iter().any(|root| is_within(path, root)));
             if !is_chosen && !different.is_empty() {
                 let name = self.service.bare();
                 let files = file_list(&different);
@@ -320,6 +312,18 @@ impl SyncFiles {
                     .into(),
                 );
             }
+        }
+        if !missing.is_empty() {
+            let text = sentence!("{node} does not have {files}", node = from, files = file_list(&missing));
+            let remedy = sentence!(
+                "Check the spelling of the path. A file that is missing on this node will be missing on the \
+                 other nodes too."
+            );
+            review.findings.push(if removes_files {
+                loss(Loss::RemovedFiles, text, remedy)
+            } else {
+                warning(text, remedy)
+            });
         }
         Ok(())
     }

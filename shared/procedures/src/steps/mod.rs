@@ -3,3 +3,4 @@
 pub(crate) mod diagnosis;
 pub(crate) mod planned_moves;
 pub(crate) mod services;
+pub(crate) mod storage;

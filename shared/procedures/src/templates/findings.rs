@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use management::formats::commands;
 use management::health::checks::Severity;
 use management::setup::probe_port;
-use management::setup::review::{self, Finding, error, unchecked, warning};
+use management::setup::review::{self, Finding, Loss, error, loss, unchecked, warning};
 use management::wire::servers::{Login, Profile, ServerFacts, Settings};
 use model::agents::footprint::{FootprintItem, is_on_device, things};
 use model::agents::servers::{self, outsiders_fault};
@@ -71,8 +71,8 @@ pub(super) fn of_nodes(wanted: &ServiceFromTemplate, found: &ResolvedValues, rep
     findings.extend(other_units(wanted, found, &hosts));
     findings.extend(differences(wanted, found, &hosts));
     findings.extend(network(wanted, found, &hosts));
-    findings.extend(logins(wanted, found, &hosts));
-    findings.extend(local_data(wanted, found, &hosts));
+    findings.extend(logins(wanted, &hosts));
+    findings.extend(local_data(wanted, found, &hosts, reports.iter().filter(|it| it.may_run).count() > 1));
     if let Some(device) = wanted.shared_device() {
         findings.extend(disk(device, &found.mountpoint, &hosts));
         findings.extend(disk_in_use(device, reports));
@@ -91,10 +91,13 @@ fn unanswered(wanted: &ServiceFromTemplate, report: &Report) -> Option<Finding> 
     );
     match (report.may_run, wanted.template.server().is_some(), wanted.device.is_some()) {
         (true, false, false) => {
-            Some(warning(text, sentence!("The service may fail to start on the node that could not be checked.")))
+            let remedy = sentence!("Make sure that the program is installed on {node}, and does not run there.", node);
+            Some(loss(Loss::DoubleUse, text, remedy))
         }
         (true, ..) => Some(error(text, remedy)),
-        (false, _, true) => Some(warning(text, sentence!("Make sure that {node} has not mounted the disk.", node))),
+        (false, _, true) => {
+            Some(loss(Loss::DoubleUse, text, sentence!("Make sure that {node} has not mounted the disk.", node)))
+        }
         (false, _, false) => None,
     }
 }
@@ -245,21 +248,13 @@ fn network(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[Respon
     findings
 }
 
-fn logins(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
-    if wanted.template == ServiceTemplate::Nfs && wanted.target.is_none() && !found.target.is_empty() {
-        return vec![warning(
-            sentence!(
-                "NFS does not ask for a password, so every machine in {network} can read and write the exported files",
-                network = found.target
-            ),
+fn logins(wanted: &ServiceFromTemplate, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
+    if wanted.template == ServiceTemplate::Nfs && wanted.target.is_none() {
+        return vec![error(
+            sentence!("NFS does not ask for a password, so every allowed client can read and write the exported files"),
             wanted.remedy(
-                sentence!(
-                    "To restrict access to the NFS export, enter the client machines that are allowed to connect."
-                ),
-                sentence!(
-                    "To restrict access to the NFS export, enter the client machines that are allowed to \
-                         connect. With ccs, add target=NETWORK."
-                ),
+                sentence!("Enter the machine or the network that may mount the export."),
+                sentence!("Add target=HOST or target=NETWORK with the clients that may mount the export."),
             ),
         )];
     }
@@ -280,13 +275,58 @@ fn is_below(path: &str, directory: &str) -> bool {
     std::path::Path::new(path).starts_with(directory)
 }
 
-fn local_data(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
+/// `may_move`: several nodes can run the service.
+fn local_data(
+    wanted: &ServiceFromTemplate,
+    found: &ResolvedValues,
+    hosts: &[RespondingNode<'_>],
+    may_move: bool,
+) -> Vec<Finding> {
     let local = hosts.iter().flat_map(|(_, facts)| facts.folders()).filter(|data| !data.is_shared);
     let share = (wanted.template == ServiceTemplate::Samba).then(|| found.mountpoint.clone());
-    let all = distinct(share.into_iter().chain(local.map(|data| data.directory.clone())));
+    let all = distinct(share.clone().into_iter().chain(local.map(|data| data.directory.clone())));
     let moves = |directory: &String| wanted.device.is_some() && is_below(directory, &found.mountpoint);
     let holds_other = all.iter().any(moves) || wanted.template.server().is_none();
-    all.iter().filter(|it| !moves(it)).map(|directory| local_folder(wanted, directory, holds_other)).collect()
+    let of_server = |directory: &str| {
+        let mut data = hosts.iter().filter_map(|(_, facts)| facts.settings.as_ref()?.data.as_ref());
+        data.any(|data| data.directory == directory) || share.as_deref() == Some(directory)
+    };
+    let is_web = matches!(wanted.template, ServiceTemplate::Apache | ServiceTemplate::Nginx);
+    let finding = |directory: &String| {
+        let finding = local_folder(wanted, directory, holds_other);
+        match of_server(directory) {
+            // Clients write nothing to the pages of a web server, and a cache can be filled again.
+            is_own if (is_own && is_web) || !may_move || is_below(directory, "/var/cache") => finding,
+            true if wanted.device.is_none() => error_without_storage(wanted, directory, finding.text),
+            true => Finding { severity: Severity::Error, ..finding },
+            false => Finding { loss: Some(Loss::LocalData), ..finding },
+        }
+    };
+    all.iter().filter(|it| !moves(it) && !wanted.allows_local(it)).map(finding).collect()
+}
+
+/// After a failover, clients would log in to a second server and write to other data.
+fn error_without_storage(wanted: &ServiceFromTemplate, directory: &str, text: Text) -> Finding {
+    let storage = wanted.remedy(
+        sentence!(
+            "Choose a replicated folder or a shared disk. If each node may keep its own separate data, enter \
+             {directory} under Advanced as data that stays on each node.",
+            directory
+        ),
+        sentence!(
+            "Add size=20G for a replicated folder, or device=DISK for a shared disk. If each node may keep its own \
+             separate data, add local={directory}",
+            directory
+        ),
+    );
+    let replicas = (wanted.template != ServiceTemplate::Samba).then(|| {
+        wanted.remedy(
+            sentence!("To give each node a replica, add a replicated database instead."),
+            sentence!("To give each node a replica, use ccs --adddatabase instead."),
+        )
+    });
+    let remedy = Text::sentences(replicas.into_iter().chain([storage]).map(Text::from));
+    Finding { node: None, severity: Severity::Error, text, remedy, loss: None }
 }
 
 /// `holds_other`: the disk, if there is one, is meant for another folder.
@@ -362,7 +402,11 @@ fn disk(device: &str, mountpoint: &str, hosts: &[RespondingNode<'_>]) -> Vec<Fin
             sentence!("Enter a blank disk, or one with ext4 or xfs."),
         )),
         _ if ["/dev/sd", "/dev/vd", "/dev/nvme", "/dev/dm-"].iter().any(|start| device.starts_with(start)) => {
-            findings.push(warning(sentence!("The name {device} can change when a node reboots", device), shared()));
+            findings.push(loss(
+                Loss::WrongDisk,
+                sentence!("The name {device} can change when a node reboots", device),
+                shared(),
+            ));
         }
         _ => {}
     }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use management::formats::addresses;
 use management::wire::servers::{Account, Server};
 use model::agents::footprint::parse_address;
-use model::agents::servers::GUARD_STARTS;
+use model::agents::servers::{GUARD_STARTS, LOCAL_DATA};
 use model::conf::edit::{Attributes, ResourceSpec, ServiceSpec};
 use model::conf::secrets::sealed;
 use model::conf::services::client_checks::{self, CheckKind};
@@ -122,8 +122,12 @@ pub struct ServiceFromTemplate {
     pub space: Option<String>,
     /// Default: where the server keeps its data, or /srv/NAME.
     pub mountpoint: Option<String>,
-    /// The node whose data is copied to an empty disk. Default: the node with the most data.
+    /// The node whose data is copied to an empty disk. Default: the node on which the server runs.
     pub source: Option<NodeName>,
+    /// The directories whose data may stay on each node, separated by commas. A database or Samba needs this, `size`
+    /// or `device`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub local: Option<String>,
     /// Required for `systemd`. For a server: one of several instances.
     pub unit: Option<String>,
     /// Further units that run with the server, separated by commas: a back end, or a timer.
@@ -142,7 +146,7 @@ pub struct ServiceFromTemplate {
     /// The path or URL of a page that needs the back end. It gets a client check that causes no recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page: Option<String>,
-    /// The NFS clients. Default: the network of the address.
+    /// Required for `nfs`: the clients that may mount the export.
     pub target: Option<String>,
     /// NFS export options. Default: `rw,sync`.
     pub options: Option<String>,
@@ -174,6 +178,7 @@ pub(super) struct ResolvedValues {
     pub(super) check: Option<CheckKind>,
     pub(super) further_units: Vec<String>,
     pub(super) is_guarded: bool,
+    pub(super) keeps_local_data: bool,
     pub(super) account: Option<Account>,
 }
 
@@ -181,6 +186,14 @@ pub(super) struct ResolvedValues {
 pub(super) fn distinct(names: impl Iterator<Item = String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     names.filter(|name| seen.insert(name.clone())).collect()
+}
+
+/// The words of a list, as it may have been pasted.
+fn items(list: Option<&str>) -> Vec<String> {
+    let words = list.unwrap_or_default().split(|it: char| it.is_whitespace() || ",;\u{ff0c}\u{3001}".contains(it));
+    distinct(
+        words.map(|word| word.trim_matches(['"', '\'', '“', '”', '‘', '’']).to_owned()).filter(|it| !it.is_empty()),
+    )
 }
 
 fn attributes(pairs: &[(&str, &str)]) -> Attributes {
@@ -203,7 +216,7 @@ impl ServiceFromTemplate {
     pub fn trimmed(mut self) -> Self {
         self.name = self.name.trim().to_owned();
         let network = [&mut self.domain, &mut self.address, &mut self.interface, &mut self.route_table];
-        let data = [&mut self.device, &mut self.size, &mut self.space, &mut self.mountpoint];
+        let data = [&mut self.device, &mut self.size, &mut self.space, &mut self.mountpoint, &mut self.local];
         let program =
             [&mut self.unit, &mut self.units, &mut self.file, &mut self.target, &mut self.options, &mut self.xmlfile];
         let further = [&mut self.page, &mut self.files, &mut self.files_from, &mut self.gateway];
@@ -233,13 +246,12 @@ impl ServiceFromTemplate {
     }
 
     pub(super) fn further_units(&self) -> Vec<String> {
-        let words = self
-            .units
-            .iter()
-            .flat_map(|list| list.split(|it: char| it.is_whitespace() || ",;\u{ff0c}\u{3001}".contains(it)));
-        distinct(
-            words.map(|word| word.trim_matches(['"', '\'', '“', '”', '‘', '’']).to_owned()).filter(|it| !it.is_empty()),
-        )
+        items(self.units.as_deref())
+    }
+
+    /// Whether the administrator has said that the data in this directory may stay on each node.
+    pub(super) fn allows_local(&self, directory: &str) -> bool {
+        items(self.local.as_deref()).iter().any(|local| std::path::Path::new(directory).starts_with(local))
     }
 
     pub(super) fn ip(&self) -> Option<IpAddr> {
@@ -304,6 +316,7 @@ impl ServiceFromTemplate {
         let further = found.further_units.iter().map(|unit| resource("systemd", &[("unit", unit)], Vec::new()));
         resources.extend(with_address(self, program.into_iter().chain(further).collect()));
         own.extend(attributes(&[(GUARD_STARTS, if found.is_guarded { "1" } else { "" })]));
+        own.extend(attributes(&[(LOCAL_DATA, if found.keeps_local_data { "1" } else { "" })]));
         own.extend(attributes(&[(REQUIRE_FENCING, if self.skips_fencing() { "0" } else { "" })]));
         resources.extend(self.client_check(found));
         let first = found.port.map(|port| (found.check.unwrap_or(self.template.check(port)), port));

@@ -71,7 +71,7 @@ fn check_entries(wanted: &ServiceFromTemplate, service: &ServiceSpec) -> Result<
     fields.extend(cloud::faults(wanted));
     fields.extend(checks::fault(wanted));
     if wanted.template == ServiceTemplate::Nfs {
-        // The clients default to the network of the address.
+        // With an address, the review explains why the clients are required.
         let is_balanced = wanted.probe_port.is_some() && wanted.address.is_none();
         let needed = [
             ("device", &wanted.device),

@@ -53,7 +53,8 @@ pub(super) async fn add_folder(
         space: wanted.space.clone().unwrap_or_default(),
         ..NewFolder::default()
     };
-    let own = entries.parse(conf)?;
+    let mut own = entries.parse(conf)?;
+    own.is_source_chosen = wanted.source.is_some();
     require_in_service(cluster, hosts).await?;
     let query = FolderQuery { name: own.name.clone(), mountpoint: Some(own.mountpoint.clone()) };
     let mut survey = crate::folders::survey(cluster, hosts, &query).await?;

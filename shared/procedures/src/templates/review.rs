@@ -4,8 +4,9 @@
 use std::net::IpAddr;
 
 use management::health::checks::Severity;
+use management::health::usual_data_directory;
 use management::setup::folders::{Layout, state_text};
-use management::setup::review::{Finding, error, warning};
+use management::setup::review::{Finding, error};
 use management::wire::servers::{Account, Login, Profile, Program, ServerFacts, Settings, Setup};
 use model::conf::edit::ServiceSpec;
 use model::ids::NodeName;
@@ -134,9 +135,6 @@ fn resolve(wanted: &ServiceFromTemplate, hosts: &[RespondingNode<'_>], unique: u
     if let Some(content) = facts().find_map(|facts| facts.disk.as_ref()?.content.as_ref()) {
         found.fstype.clone_from(content);
     }
-    if wanted.target.is_none() {
-        found.target = facts().find_map(|facts| facts.network.clone()).unwrap_or_default();
-    }
     found.port = settings.map(|settings| settings.port).or(wanted.port);
     let ports = facts().filter_map(|facts| facts.profile.as_ref()).flat_map(|profile| &profile.ports);
     found.check = ports.filter(|port| Some(port.number) == found.port).find_map(|port| port.check);
@@ -145,6 +143,9 @@ fn resolve(wanted: &ServiceFromTemplate, hosts: &[RespondingNode<'_>], unique: u
     found.further_units = distinct(wanted.further_units().into_iter().map(real_name).filter(|it| *it != found.unit));
     let is_supported = !hosts.is_empty() && facts().all(|facts| facts.profile.is_some());
     found.is_guarded = is_supported && wanted.template != ServiceTemplate::Nfs;
+    // The checks have required consent, unless the data is on a network file system.
+    found.keeps_local_data =
+        wanted.device.is_none() && hosts.len() > 1 && usual_data_directory(&found.unit, &wanted.name).is_some();
     let is_samba = wanted.template == ServiceTemplate::Samba;
     if settings.is_some_and(|settings| settings.login == Login::NewAccount) && (is_samba || wanted.listen().is_some()) {
         // luci deletes a secret that ends in a dot and a number when cluster.conf does not use it, as with Samba.
@@ -258,18 +259,20 @@ fn stages(setup: &Setup, hosts: &[RespondingNode<'_>], source: Option<&NodeName>
     stages
 }
 
-/// The node with the most data. If the server runs elsewhere, that may be an old copy.
+/// The node on which the server runs; among several or none, the one with the most data. A larger directory elsewhere
+/// may be an old copy, or the true data beside a server that its package has started.
 fn proposed_source<'a>(
     wanted: &ServiceFromTemplate,
-    hosts: &[RespondingNode<'_>],
-    sources: &'a [(NodeName, u64)],
+    hosts: &[RespondingNode<'a>],
+    sources: &[(NodeName, u64)],
 ) -> (Option<&'a NodeName>, Option<Finding>) {
-    let runs = |node: &NodeName| {
-        hosts.iter().any(|(host, facts)| *host == node && facts.program.as_ref().is_some_and(|it| it.is_running))
-    };
-    let largest = sources.iter().rev().max_by_key(|(node, bytes)| (*bytes, runs(node))).map(|(node, _)| node);
-    let serving = sources.iter().rev().max_by_key(|(node, bytes)| (runs(node), *bytes)).map(|(node, _)| node);
-    let Some((node, other)) = serving.zip(largest).filter(|_| serving != largest) else { return (largest, None) };
+    let ranked = hosts.iter().rev().filter(|_| !sources.is_empty()).map(|&(node, facts)| {
+        let bytes = sources.iter().find(|(source, _)| source == node).map(|(_, bytes)| *bytes);
+        (node, facts.program.as_ref().is_some_and(|it| it.is_running), bytes)
+    });
+    let largest = ranked.clone().max_by_key(|&(_, runs, bytes)| (bytes, runs)).map(|(node, ..)| node);
+    let serving = ranked.max_by_key(|&(_, runs, bytes)| (runs, bytes)).map(|(node, ..)| node);
+    let Some((node, other)) = serving.zip(largest).filter(|_| serving != largest) else { return (serving, None) };
     let text = sentence!(
         "The server program is running on {node}, but its data directory on {other} contains more data",
         node,
@@ -279,11 +282,7 @@ fn proposed_source<'a>(
         sentence!("Choose the node to copy the data from."),
         sentence!("Choose the node to copy the data from. With ccs, add source=NODE."),
     );
-    match wanted.template.server() {
-        // Scripts rely on this choice of earlier releases.
-        Some(_) => (largest, Some(warning(text, remedy))),
-        None => (serving, Some(error(text, remedy))),
-    }
+    (serving, Some(error(text, remedy)))
 }
 
 /// `unique` becomes a part of the name of a generated password.

@@ -1,6 +1,5 @@
 //! What an administrator does between the failure of a task and its retry.
 
-use management::setup::folders;
 use model::conf::check::services::data::check_data;
 use model::conf::{Document, Edit, Severity, apply, load};
 use model::ids::{ConfVersion, ServiceName};
@@ -60,7 +59,7 @@ impl Action {
                 let Some(to) = others.find(|node| is_allowed(conf, own, node.id)).map(|node| node.name.clone()) else {
                     return;
                 };
-                if has_shop && folders::find(conf, "shop").is_none() {
+                if has_shop && !world.has_storage() {
                     world.data.copy_by_hand(&from, &to);
                 }
                 world.carry_out(Command::Relocate { service, to: Some(to) });
@@ -77,8 +76,9 @@ pub(crate) fn shop() -> ServiceName {
 /// Retries a task an hour after the actions. The retry may be refused.
 pub(crate) fn interfere(fake: &Fake, job: &Job<'_>, actions: &[Action], case: &str) {
     let runs = |world: &World| world.data.runs_by_hand || world.owners.contains_key(&shop());
-    let is_owed_a_start =
-        job.plan.kind() == TaskKind::Folder || matches!(job.plan, Plan::RemoveApplication(_) | Plan::MoveVolumes(_));
+    let is_owed_a_start = matches!(&job.plan, Plan::Storage(storage) if storage.copy.is_some())
+        || job.plan.kind() == TaskKind::Folder
+        || matches!(job.plan, Plan::RemoveApplication(_) | Plan::MoveVolumes(_));
     for action in actions {
         action.on(&mut fake.world());
         if *action == Cancel {

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use management::setup::folders::{BackingSpace, Contents, DataState, FolderData, FolderFacts, FolderStep};
+use management::setup::folders::{BackingSpace, Contents, DataState, FolderData, FolderFacts, FolderStep, VolumePass};
 use management::setup::storage::drbd::{Condition, Resource};
 use management::wire::api::ProblemCode;
 use model::ids::NodeName;
@@ -142,7 +142,9 @@ impl ServiceData {
             // DRBD refuses a second user.
             _ if self.mounted_on.is_some() => return Err(ProblemCode::Refused),
             FolderStep::PrepareFill { .. } => self.fill(node, DataState::Partial),
-            FolderStep::Fill { .. } => self.fill(node, DataState::Filled),
+            FolderStep::FillVolume { pass: VolumePass::RequireEmpty, .. } if self.folder.is_empty() => {}
+            FolderStep::FillVolume { pass: VolumePass::RequireEmpty, .. } => return Err(ProblemCode::Refused),
+            FolderStep::Fill { .. } | FolderStep::FillVolume { .. } => self.fill(node, DataState::Filled),
             FolderStep::Unpack { .. } if self.contents.state == DataState::Unreadable => {
                 return Err(ProblemCode::Refused);
             }

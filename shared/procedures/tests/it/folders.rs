@@ -1,7 +1,7 @@
 //! Replicated folders under faults, and in the hands of their administrator.
 
 use management::setup::folders::{DataState, edits};
-use management::setup::review::Review;
+use management::setup::review::{Loss, Review};
 use model::conf::check::services::data::check_data;
 use model::conf::{Document, apply, load};
 use model::status::Command;
@@ -84,6 +84,18 @@ fn failed_in(fake: &Fake, plan: Plan, stage: usize) -> Job<'_> {
 #[test]
 pub(crate) fn folder_is_added() {
     withstands(plain, add, is_on_folder);
+}
+
+#[test]
+fn files_of_the_other_node_are_a_loss_unless_the_source_is_entered() {
+    let mut world = plain();
+    world.data.copy_by_hand(&"n1".into(), &"n2".into());
+    let fake = Fake::new(world);
+    for (source, expected) in [("", Some(Loss::HiddenFiles)), ("n1", None)] {
+        let entries = json!({ "name": "shop", "mountpoint": DIRECTORY, "size": "1G", "source": source });
+        let (review, _) = fake.get(AddFolder::plan(&fake, &serde_json::from_value(entries).expect("entries")));
+        assert_eq!(review.findings.iter().find_map(|it| it.loss), expected);
+    }
 }
 
 #[test]

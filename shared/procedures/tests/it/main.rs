@@ -15,4 +15,5 @@ mod previews;
 #[path = "../../../../tests/sample.rs"]
 mod sample;
 mod service_files;
+mod volumes;
 mod world;

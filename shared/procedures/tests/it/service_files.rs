@@ -1,5 +1,6 @@
 //! The files that follow a service. Each node has one setting.
 
+use management::setup::review::Loss;
 use management::wire::api::ProblemCode;
 use management::wire::service_files::{CompareFiles, FilesAction, FilesStep};
 use model::ids::{NodeName, ServiceName};
@@ -17,6 +18,7 @@ pub(crate) struct Files {
     setting: u8,
     version: Option<u8>,
     is_edited_since_review: bool,
+    is_missing: bool,
 }
 
 pub(crate) fn compare(world: &World, node: &NodeName, query: &CompareFiles) -> Value {
@@ -24,7 +26,8 @@ pub(crate) fn compare(world: &World, node: &NodeName, query: &CompareFiles) -> V
         query.with.as_ref().is_some_and(|other| world.nodes[other].files.setting != world.nodes[node].files.setting);
     let list = |is_listed: bool| Vec::from_iter(is_listed.then_some("/etc/web/a"));
     let is_edited = query.is_repeated && world.nodes[node].files.is_edited_since_review;
-    json!({ "different": list(differs), "replaced": list(differs), "edited": list(is_edited) })
+    let missing = Vec::from_iter(world.nodes[node].files.is_missing.then_some("/etc/web"));
+    json!({ "missing": missing, "different": list(differs), "replaced": list(differs), "edited": list(is_edited) })
 }
 
 pub(crate) fn step(world: &mut World, node: &NodeName, step: FilesStep) -> Result<Value, ProblemCode> {
@@ -37,7 +40,7 @@ pub(crate) fn step(world: &mut World, node: &NodeName, step: FilesStep) -> Resul
         FilesAction::Keep | FilesAction::Choose { .. } => own.version.unwrap_or_default(),
         FilesAction::Take { from, .. } => world.nodes[&from].files.version.ok_or(ProblemCode::Refused)?,
     };
-    world.node(node.as_str()).files = Files { setting, version: Some(setting), is_edited_since_review: false };
+    world.node(node.as_str()).files = Files { setting, version: Some(setting), ..Files::default() };
     Ok(json!({ "text": "done" }))
 }
 
@@ -62,6 +65,16 @@ pub(crate) fn files_of_the_chosen_node_reach_all() {
 fn source_must_be_chosen_only_if_the_nodes_differ() {
     assert!(plan(&Fake::new(three()), "").is_some());
     assert!(plan(&Fake::new(edited_on_standby()), "").is_none());
+}
+
+#[test]
+fn path_that_the_source_lacks_is_a_loss_only_if_another_node_has_it() {
+    for (mut world, expected) in [(three(), None), (edited_on_standby(), Some(Loss::RemovedFiles))] {
+        world.node("n1").files.is_missing = true;
+        let (fake, choice) = (Fake::new(world), FileChoice { from: "n1".into(), ..FileChoice::default() });
+        let (review, _) = fake.get(SyncFiles::plan(&fake, &ServiceName::parse("web"), &choice));
+        assert_eq!(Vec::from_iter(review.findings.iter().map(|it| it.loss)), [expected]);
+    }
 }
 
 #[test]

@@ -228,7 +228,7 @@ impl World {
             self.carry_out(Command::Enable { service: shop(), on: None, by_domain: true });
         }
         self.last_owners.extend(self.owners.clone());
-        self.data.serve(self.owners.get(&shop()), folders::find(&self.conf, "shop").is_some());
+        self.data.serve(self.owners.get(&shop()), self.has_storage());
         let down = self.conf.nodes.iter().filter(|node| !self.is_online(&node.name)).count();
         (self.most_down, self.revision, self.status) = (self.most_down.max(down), self.revision + 1, None);
     }
@@ -461,7 +461,10 @@ impl World {
                 (self.more_storage)(self, &mut storage);
                 to_json(storage)
             }
-            () if is(calls::INSPECT_STORAGE.spec) => json!({ "sector_bytes": 512, "clock_ms": now }),
+            () if is(calls::INSPECT_STORAGE.spec) => {
+                let mountpoint = if self.data.facts(name).bytes > 0 { "has-files" } else { "empty" };
+                json!({ "sector_bytes": 512, "clock_ms": now, "mountpoint": mountpoint, "copies_files": !self.data.is_old })
+            }
             () if is(calls::INSPECT_FOLDER.spec) => to_json(self.data.facts(name)),
             () if is(calls::FOLDER_DATA.spec) => to_json(self.data.report(name)),
             () if is(calls::READ_PROJECT.spec) => to_json(applications::project(name)),
@@ -494,6 +497,11 @@ impl World {
             }
             () => return self.act(name, exchange, &is).inspect(|_| self.changed()),
         })
+    }
+
+    /// Whether `shop` has its folder, or a volume.
+    pub(crate) fn has_storage(&self) -> bool {
+        folders::find(&self.conf, "shop").is_some() || self.text.contains("vg_name=\"g\"")
     }
 
     fn repository(&self) -> RepositoryFacts {

@@ -107,7 +107,7 @@ const SAMBA: Server = Server {
 /// NFSv3, because the kernel cannot export the root of these hosts, which NFSv4 needs.
 const NFS: Server = Server {
     template: "nfs",
-    entries: &[],
+    entries: &[("#a-client-target", "10.77.0.0/24")],
     unit: "nfs-server",
     existing: "",
     write: "F=$(mktemp); trap 'rm $F' EXIT; echo $V >$F; nfs-cp $F nfs://$A/srv/shop/$V",

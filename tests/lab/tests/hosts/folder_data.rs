@@ -279,3 +279,27 @@ fn folder_of_release_62508c84_is_completed_by_a_retry() -> Result<()> {
         Ok(())
     })
 }
+
+/// These hosts have no LVM, so the test sends the steps of `ccs --addvolume` itself.
+#[test]
+fn volume_gets_the_files_in_two_passes_unless_it_has_data() -> Result<()> {
+    let folder = LoopFolder::boot(None)?;
+    let hosts = folder.hosts();
+    let volume =
+        format!("mkdir /dev/g; ln -s {DEVICE} /dev/g/v; mkfs.ext4 -q /dev/g/v; ln -sf /bin/true /usr/sbin/lvm");
+    hosts.sh(1, &format!("{START}\n{volume}; chown 33 /srv/files; touch /srv/files/gone; {CCS} --getversion"))?;
+    let pass = |pass: &str| {
+        let step =
+            format!(r#"{{"step":"fill-volume","group":"g","volume":"v","mountpoint":"/srv/files","pass":"{pass}"}}"#);
+        format!(
+            "curl -sk --noproxy '*' --fail-with-body --cert /root/.ccs/cacert.pem --key /root/.ccs/privkey.pem \
+             --json '{step}' https://node1:11111/v1/folders/step"
+        )
+    };
+    hosts.sh(1, &format!("{}; {}", pass("require-empty"), pass("first")))?;
+    hosts.sh(1, &format!("echo new >/srv/files/ledger; rm /srv/files/gone; {}", pass("last")))?;
+    let said = hosts.sh(1, &format!("! {}", pass("require-empty")))?;
+    ensure!(said.contains("a service may have used /dev/g/v"), "{said}");
+    assert_eq!(hosts.sh(1, "mount /dev/g/v /mnt; cd /mnt; stat -c %u .; ls; cat ledger")?, "33\nledger\nnew\n");
+    Ok(())
+}

@@ -13,6 +13,7 @@ mod collations;
 mod commands;
 mod compose;
 mod connections;
+mod consent;
 mod copies;
 mod corosync;
 mod corosync_times;

@@ -132,12 +132,12 @@ fn template_without_an_address_is_served_where_its_probe_answers() {
     let add = "ccs -h node1 --addfromtemplate";
     fresh.refuses(1, &format!("{add} web template=nginx probe_port=80"), "already in use");
     fresh.sh(1, &format!("{add} web template=nginx probe_port=8009"));
-    fresh.refuses(1, &format!("{add} cache template=redis probe_port=8009"), "8009");
+    fresh.refuses(1, &format!("{add} cache template=redis local=/var/lib/redis probe_port=8009"), "8009");
     // It would keep nginx from starting on that node.
     let taken = "The probe port 80 is already in use";
-    fresh.refuses(1, &format!("{add} cache template=redis probe_port=80"), taken);
+    fresh.refuses(1, &format!("{add} cache template=redis local=/var/lib/redis probe_port=80"), taken);
     fresh.refuses(1, "ccs -h node1 --adddatabase cache type=redis probe_port=80", taken);
-    assert!(fresh.sh(1, &format!("{add} cache template=redis probe_port=8010")).contains(":6379"));
+    assert!(fresh.sh(1, &format!("{add} cache template=redis local=/var/lib/redis probe_port=8010")).contains(":6379"));
     let codes = "curl -s --noproxy '*' -w '%{http_code} ' -o /dev/null node1:8009 -o /dev/null node2:8009";
     assert_eq!(fresh.run(1, codes).1, "200 000 ");
     fresh.sh(1, "clusvcadm -r web -m node2");

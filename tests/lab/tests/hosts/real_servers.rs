@@ -97,7 +97,8 @@ impl Server<'_> {
     fn protect(&self) -> Result<()> {
         let Row { name, options, proposed, .. } = self.row;
         let options = if options.is_empty() { &format!("template=systemd unit={}", self.unit()) } else { *options };
-        let line = format!("ccs -h node1 -p westos --addfromtemplate {name} {options} address={}/24", self.address);
+        let line =
+            format!("ccs -h node1 -p westos --addfromtemplate {name} {options} address={}/24 local=/", self.address);
         let said = sh(self.cluster, 1, &line)?;
         println!("{said}");
         ensure!(said.contains(proposed), "the review lacks {proposed:?}");

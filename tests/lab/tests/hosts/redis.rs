@@ -74,7 +74,9 @@ fn existing_redis_is_taken_over_and_given_back_and_lost_writes_are_set_aside() -
     }
     // The key is only in the memory of a server that never saves.
     db.sh(2, "redis-cli -e config set save '' && redis-cli -e set old kept")?;
-    let said = db.sh(1, &format!("{CCS} --adddatabase db type=redis address=10.77.0.83/24 2>&1"))?;
+    let add = format!("{CCS} --adddatabase db type=redis address=10.77.0.83/24");
+    ensure!(db.sh(1, &format!("! {add} 2>&1"))?.contains("accept=last-writes"));
+    let said = db.sh(1, &format!("{add} mode=async 2>&1"))?;
     for words in ["A failover can lose", "A client got an answer from 10.77.0.83:6379 on node2; asynchronous"] {
         ensure!(said.contains(words), "{said}");
     }

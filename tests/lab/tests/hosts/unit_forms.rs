@@ -343,8 +343,8 @@ fn connections_shared_parts_and_starts_by_hand_have_one_owner() {
     // It listens on loopback, and only the busier node has its data.
     (1..=2).for_each(|host| drop(sh(cluster, host, "echo ricci:westos | chpasswd")));
     sh(cluster, 1, "systemctl start redis-server && redis-cli set kept 1");
-    let add =
-        "HOME=/root ccs -h node1 -p westos --addfromtemplate cache template=systemd unit=redis address=10.77.0.90/24";
+    let add = "HOME=/root ccs -h node1 -p westos --addfromtemplate cache template=systemd unit=redis address=10.77.0.90/24 \
+         accept=local-data";
     let review = said(cluster, 1, add);
     assert!(review.contains("listens only on specific IP addresses"), "{review}");
     assert_eq!(sh(cluster, 1, "redis-cli get kept").trim(), "1");

@@ -54,7 +54,9 @@ impl Site {
                 "report-only client checks: http-8000",
             ),
         ] {
-            let said = site.ccs(&format!("--addfromtemplate {entries} files=proposed files_from=node1")).unwrap();
+            let said = site
+                .ccs(&format!("--addfromtemplate {entries} files=proposed files_from=node1 accept=local-data"))
+                .unwrap();
             println!("{said}");
             assert!(said.contains(added));
         }

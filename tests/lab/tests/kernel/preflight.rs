@@ -37,7 +37,6 @@ fn unsafe_setups_are_refused_and_ext4_refuses_a_second_mount() {
         &cluster,
         &[
             "The disk data is mounted on another machine",
-            "hides the files in /srv/db on node1",
             "Fencing of node1 is untested",
             "The disk data is in /etc/fstab of node2 as LABEL=old",
             "An LVM filter on node2 rejects the disk data",
@@ -57,7 +56,7 @@ fn unsafe_setups_are_refused_and_ext4_refuses_a_second_mount() {
     sh(&cluster, 2, &format!("test ! -e {DISK}-part1"));
 
     // An administrator takes the volume group by force while node1 has mounted it.
-    sh(&cluster, 1, "clusvcadm -e db -m node1; findmnt /srv/db");
+    sh(&cluster, 1, "clusvcadm -e db -m node1; findmnt /srv/db; test -e /srv/db/file");
     let by_force = r#"--config 'global/system_id_source="lvmlocal" local/system_id="node1"'"#;
     let refused = sh(&cluster, 2, &format!("vgchange {by_force} -ay db; mount /dev/db/data /mnt || dmesg"));
     assert!(refused.contains("Device is already active on another node"), "{refused}");

@@ -28,16 +28,17 @@ fn service_keeps_its_volume_when_its_node_panics_and_the_volume_grows_online() {
         listed.lines().filter_map(|line| line.trim().strip_prefix("disk: ")?.split(' ').next()).collect();
     assert!(disks.len() == 2 && disks[0] == disks[1], "{listed}");
     let volume = format!("--addvolume {} group=web size=300M mountpoint=/var/www/html service=web", disks[0]);
-    ccs(&cluster, 1, &volume);
-
-    // It starts anew on its volume.
     let owner = wait_for("an owner", SOON, || cluster.owner(1, "web")).unwrap();
+    lab.sh_ok(Endpoint::Host(owner), "echo from the disk >/var/www/html/index.html").unwrap();
+    // The other node has the page of the package.
+    ccs(&cluster, 1, &format!("{volume} accept=hidden-files"));
+
+    // It starts anew on its volume, which has its files.
     let other = 3 - owner;
     wait_for("the volume to be mounted", SOON, || {
         lab.sh(Endpoint::Host(owner), "findmnt -t ext4 /var/www/html").ok()?.ok().then_some(())
     })
     .unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log(owner)));
-    lab.sh_ok(Endpoint::Host(owner), "echo from the disk >/var/www/html/index.html; sync -f /var/www/html").unwrap();
     wait_page(lab);
 
     lab.crash_kernel(owner).unwrap();

@@ -165,7 +165,12 @@ impl Input {
             Self::Storage { plan, stages } => {
                 let named =
                     |stage: Vec<(NodeRow, _)>| stage.into_iter().map(|(row, step)| (name_of(row), step)).collect();
-                procedures::storage::Storage { plan: *plan, stages: stages.into_iter().map(named).collect() }.into()
+                procedures::storage::Storage {
+                    plan: *plan,
+                    stages: stages.into_iter().map(named).collect(),
+                    copy: None,
+                }
+                .into()
             }
         }
     }

@@ -14,8 +14,9 @@ use crate::ccs::connection::cluster::Nodes;
 use crate::ccs::connection::remote::{NodeConnection, block_on};
 use crate::ccs::connection::target::Target;
 use crate::ccs::fault::CcsError;
-use crate::ccs::tasks::run::{chap_password, start};
+use crate::ccs::tasks::run::{chap_password, outside_directory, start};
 use crate::ccs::{json, wording};
+use crate::terminal::console::print;
 
 pub(super) const COMMANDS: [&str; 9] = [
     "lsstorage",
@@ -41,7 +42,13 @@ pub(in crate::ccs) fn run(command: &str, options: &Options, host: NodeConnection
     };
     let (findings, storage) = block_on(Storage::plan(&nodes, &plan))?;
     wording::findings(options, &findings, None)?;
-    start(options, &nodes, storage.ok_or_else(|| CcsError::new("nothing was changed"))?, chap_password(&plan)?)
+    let storage = storage.ok_or_else(|| CcsError::new("nothing was changed"))?;
+    let Some(copy) = &storage.copy else { return start(options, &nodes, storage, chap_password(&plan)?) };
+    // The copy would be out of date when a draft is activated.
+    nodes.uses_draft = false;
+    let nodes = nodes.without_draft()?;
+    print(&wording::changes(&copy.changes()));
+    outside_directory(|| start(options, &nodes, storage, None))
 }
 
 fn targets(host: &NodeConnection, portal: &str) -> Result<String, CcsError> {

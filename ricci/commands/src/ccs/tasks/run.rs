@@ -86,7 +86,7 @@ pub(in crate::ccs) fn retry(options: &Options, host: NodeConnection, id: &str) -
     }
     let mut secret = None;
     if let Plan::Storage(storage) = &plan {
-        nodes.uses_draft = true;
+        nodes.uses_draft = storage.copy.is_none();
         secret = chap_password(&storage.plan)?;
     }
     outside_directory(|| run(&plan, &nodes, Journal::new(file, saved, &nodes, options, secret)))

@@ -12,7 +12,7 @@ use model::sentence::{Sentence, Text};
 
 use super::project::{ComposeService, Port, VolumeLocation};
 use super::{ApplicationSpec, DataSharing, HostFacts, HostNeeds, InspectedProject, ProjectFacts};
-use crate::setup::review::{Finding, Review, error, sorted, unchecked, warning};
+use crate::setup::review::{Finding, Loss, Review, error, loss, sorted, unchecked, warning};
 use crate::setup::storage::size_text;
 
 /// What containers mount to learn about their node, or to control it. None of it is data of the application.
@@ -355,7 +355,8 @@ fn of_project(wanted: &ApplicationSpec, found: &InspectedProject, node: &NodeNam
         ));
     }
     findings.extend(found.own_writes.iter().map(|(name, bytes)| {
-        warning(
+        loss(
+            Loss::ContainerFiles,
             sentence!(
                 "The container {name} has written {size} outside of its volumes; this data is lost whenever \
                      the service stops",
@@ -422,7 +423,12 @@ fn of_path(
             path,
             directory
         );
-        warning(text, sentence!("Keep the contents of this path identical on every node."))
+        let remedy = sentence!(
+            "Move these files into the project directory. If you keep them identical on every node yourself, enter \
+             local={path}",
+            path
+        );
+        loss(Loss::LocalData, text, remedy)
     } else {
         return None;
     })
@@ -439,7 +445,8 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
                 name = volume.name
             ),
         )),
-        VolumeLocation::Driver(driver) => Some(warning(
+        VolumeLocation::Driver(driver) => Some(loss(
+            Loss::LocalData,
             sentence!(
                 "The volume {name} is managed by the driver {driver}, not by the cluster",
                 name = volume.name,
@@ -450,7 +457,8 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
         _ => None,
     }));
     findings.extend(found.left_volumes.iter().filter(|name| !wanted.local.contains(name)).map(|name| {
-        warning(
+        loss(
+            Loss::LocalData,
             sentence!(
                 "The volume {name} does not move with the service, because the Compose service that uses it has \
                  no container",
@@ -464,7 +472,8 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
         if found.application.store_path().is_none()
             && part.mounts.iter().any(|it| it.kind == "bind" && Path::new(&it.source) == Path::new(directory))
         {
-            findings.push(warning(
+            findings.push(loss(
+                Loss::ExposedVolumes,
                 sentence!(
                     "{by} mounts all of {directory}. The cluster will store the volumes and secrets of all \
                          containers there, so this container could read them",
@@ -493,7 +502,7 @@ fn of_volumes(wanted: &ApplicationSpec, found: &InspectedProject) -> Vec<Finding
                 by = part.name,
                 path
             );
-            warning(text, sentence!("If you need these files, give the volume a name."))
+            loss(Loss::ContainerFiles, text, sentence!("If you need these files, give the volume a name."))
         }));
     }
     findings

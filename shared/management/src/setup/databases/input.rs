@@ -73,6 +73,8 @@ pub struct NewDatabaseSpec {
     pub nodes: Vec<NodeName>,
     pub source: Option<NodeName>,
     pub mode: ReplicationMode,
+    /// The administrator has entered the mode.
+    pub is_mode_chosen: bool,
     pub replace: Vec<NodeName>,
 }
 
@@ -186,6 +188,7 @@ impl NewDatabase {
         Ok(NewDatabaseSpec {
             clients: clients(offer, &self.clients)?,
             mode: mode(offer, &self.mode)?,
+            is_mode_chosen: !bare(&self.mode).is_empty(),
             replace: nodes(conf, "replace", &self.replace)?,
             nodes: copies,
             name,

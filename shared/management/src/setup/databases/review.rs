@@ -18,7 +18,7 @@ use super::findings::{self, Host, hosts};
 use super::input::{Invalid, invalid, nodes};
 use super::{Contents, CopyQuery, NewDatabaseSpec, Offer, Report};
 use crate::setup::probe_port;
-use crate::setup::review::{Finding, Review, error, grouped, warning};
+use crate::setup::review::{Finding, Loss, Review, error, grouped, loss, warning};
 use crate::setup::storage::size_text;
 use crate::wire::servers::{Account, plain_name};
 use crate::wire::severity::Severity;
@@ -132,13 +132,18 @@ fn of_options(wanted: &NewDatabaseSpec, conf: &Conf) -> Vec<Finding> {
         }));
     }
     match wanted.mode {
-        ReplicationMode::Async => findings.push(warning(
-            sentence!("A failover can lose the last commits, without asking for confirmation"),
-            sentence!(
+        ReplicationMode::Async => {
+            let text = sentence!("A failover can lose the last commits, without asking for confirmation");
+            let remedy = sentence!(
                 "cluster.conf records that you accept the risk of losing commits. After a failover, the data \
                      of the old primary is set aside, not deleted."
-            ),
-        )),
+            );
+            findings.push(if wanted.is_mode_chosen {
+                warning(text, remedy)
+            } else {
+                loss(Loss::LastWrites, text, remedy)
+            });
+        }
         ReplicationMode::Strict if wanted.nodes.len() == 2 => findings.push(warning(
             sentence!("With only two nodes, the mode “Always two copies” blocks commits whenever either node is down"),
             sentence!(

@@ -67,14 +67,16 @@ fn read(document: &Document, service: &ServiceName) -> Result<ServiceSpec, EditE
         .ok_or_else(|| EditError::NotFound { what: "service", name: service.to_string() })
 }
 
-/// Also raises the generation, so that no earlier version brings the former place of the files back.
+/// The change of a service that keeps earlier versions from bringing the former place of its files back.
+pub fn next_generation(service: &ServiceSpec) -> (String, Option<String>) {
+    let generation: u64 = service.attributes.get(GENERATION).and_then(|text| text.trim().parse().ok()).unwrap_or(0);
+    (GENERATION.into(), Some(generation.saturating_add(1).to_string()))
+}
+
+/// Also raises the generation.
 fn confine(document: &Document, service: ServiceSpec, nodes: &[NodeName]) -> Vec<Edit> {
     let (name, add) = domain(document, &service, nodes);
-    let generation: u64 = service.attributes.get(GENERATION).and_then(|text| text.trim().parse().ok()).unwrap_or(0);
-    let attributes = AttributeChanges::from([
-        ("domain".into(), Some(name.to_string())),
-        (GENERATION.into(), Some(generation.saturating_add(1).to_string())),
-    ]);
+    let attributes = AttributeChanges::from([("domain".into(), Some(name.to_string())), next_generation(&service)]);
     add.into_iter()
         .chain([Edit::SetService { name: service.name, attributes, resources: Some(service.resources) }])
         .collect()

@@ -71,6 +71,8 @@ pub struct FolderSpec {
     pub service: ServiceName,
     pub nodes: [NodeName; 2],
     pub source: Option<NodeName>,
+    /// The administrator has entered the source, and so has given up the files of the other node.
+    pub is_source_chosen: bool,
     pub(super) spaces: BTreeMap<NodeName, String>,
     pub(super) erase: Vec<String>,
 }
@@ -175,6 +177,7 @@ impl NewFolder {
             size_mb: parse_size(&self.size)?,
             service,
             nodes: pair,
+            is_source_chosen: source.is_some(),
             source,
             spaces,
             erase,

@@ -18,8 +18,8 @@ pub(super) use input::{check_mountpoint, clean_path};
 pub use review::{ExistingFolder, Nodes, Survey, review_existing, review_folder, review_growth, review_removal};
 pub use space::{FILES, Space};
 pub use wire::{
-    BackingSpace, CopyProgress, FolderData, FolderFacts, FolderQuery, FolderStep, Layout, mountpoint_of, render,
-    secret_name,
+    BackingSpace, CopyProgress, FolderData, FolderFacts, FolderQuery, FolderStep, Layout, VolumePass, mountpoint_of,
+    render, secret_name,
 };
 
 #[cfg(test)]

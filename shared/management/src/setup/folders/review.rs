@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::space::{Chooser, RESERVE_BYTES};
 use super::{BackingSpace, DataState, FolderData, FolderFacts, FolderSpec, Layout, Space, state_text};
-use crate::setup::review::{Finding, Review, error, sorted, unchecked, warning};
+use crate::setup::review::{Finding, Loss, Review, error, loss, sorted, unchecked, warning};
 use crate::setup::storage::drbd::{Condition, Definition};
 use crate::setup::storage::{
     FileSystem, NodeFacts, NodeStorage, check_drbd_node, check_hostnames, check_mount_point, size_text,
@@ -125,7 +125,7 @@ pub fn review_folder(
                 return Err(Box::new(error(text, state_text::attach_or_remove(name, &backing.mountpoint))));
             }
             findings.extend(check_drbd_node((node, storage), name, mountpoint, FileSystem::Ext4));
-            findings.extend(of_place(mountpoint, (node, facts), source));
+            findings.extend(of_place(wanted, (node, facts), source));
             Chooser { wanted, conf, known: &known, node, storage, facts }.choose()
         });
         match chosen {
@@ -188,7 +188,7 @@ pub fn review_existing(
     let mut findings = check_mount_point(conf, mountpoint, &wanted.service);
     for node in &wanted.nodes {
         let (_, facts) = survey.of(node).ok()?;
-        findings.extend(of_place(mountpoint, (node, facts), if fills { first } else { node }));
+        findings.extend(of_place(wanted, (node, facts), if fills { first } else { node }));
         if !fills && facts.bytes > 0 {
             findings.push(error(
                 sentence!(
@@ -236,7 +236,8 @@ fn unusable(name: &str, node: &NodeName, condition: Option<Condition>, survey: &
 fn of_source(wanted: &FolderSpec, owner: Option<&NodeName>, source: &NodeName) -> Option<Finding> {
     let node = owner.filter(|it| wanted.source.is_none() && *it != source && wanted.nodes.contains(it))?;
     let mountpoint = &wanted.mountpoint;
-    Some(warning(
+    Some(loss(
+        Loss::HiddenFiles,
         sentence!(
             "{mountpoint} is empty on {node}, so the service will use the files from {source}",
             mountpoint,
@@ -257,7 +258,8 @@ fn on_file(node: &NodeName) -> Finding {
     )
 }
 
-fn of_place(mountpoint: &str, (node, facts): (&NodeName, &FolderFacts), source: &NodeName) -> Vec<Finding> {
+fn of_place(wanted: &FolderSpec, (node, facts): (&NodeName, &FolderFacts), source: &NodeName) -> Vec<Finding> {
+    let mountpoint = &wanted.mountpoint;
     let mut findings = Vec::new();
     findings.extend(facts.real_path.as_ref().map(|path| {
         error(
@@ -272,15 +274,19 @@ fn of_place(mountpoint: &str, (node, facts): (&NodeName, &FolderFacts), source: 
         )
     }));
     if node != source && facts.bytes > 0 {
-        findings.push(warning(
-            sentence!("{mountpoint} on {node} already contains files, which will be moved aside", mountpoint, node),
-            sentence!(
-                "The existing files on {node} are not deleted. To use them instead of the files on {source}, \
-                     choose {node} as the node to copy from.",
-                source,
-                node
-            ),
-        ));
+        let text =
+            sentence!("{mountpoint} on {node} already contains files, which will be moved aside", mountpoint, node);
+        let remedy = sentence!(
+            "The existing files on {node} are not deleted. To use them instead of the files on {source}, \
+                 choose {node} as the node to copy from.",
+            source,
+            node
+        );
+        findings.push(if wanted.is_source_chosen {
+            warning(text, remedy)
+        } else {
+            loss(Loss::HiddenFiles, text, remedy)
+        });
     }
     findings
 }

@@ -111,6 +111,8 @@ pub enum FolderStep {
     PrepareFill { name: String },
     /// Gives the folder the files at the mount point. Refused once a service has used the folder.
     Fill { name: String },
+    /// Gives a new volume on a shared disk the files at its mount point. Refused while cluster.conf uses the group.
+    FillVolume { group: String, volume: String, mountpoint: String, pass: VolumePass },
     /// Enlarges the space of this node.
     Enlarge { name: String, size_mb: u64 },
     /// Lets DRBD and the file system use the enlarged space.
@@ -127,6 +129,25 @@ pub enum FolderStep {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         given_up: Option<Contents>,
     },
+}
+
+/// The parts of the copy onto a new volume, in their order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum VolumePass {
+    /// Copies nothing. The other passes replace what the volume has.
+    RequireEmpty,
+    /// The files are in use.
+    First,
+    Last,
+}
+
+impl VolumePass {
+    /// The name for the progress of the copy, and for `FolderStep::Abort`. No folder can have it.
+    pub fn copy_name(group: &str, volume: &str) -> String {
+        format!("{group}/{volume}")
+    }
 }
 
 /// The secret with which the two nodes authenticate each other.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Plan;
+use super::{FileSystem, Plan};
 use model::agents::mapping::{self, Runner};
 use model::conf::services::start_order::start_order;
 use model::conf::types::Conf;
@@ -50,6 +50,8 @@ impl InspectionRequest {
 #[serde(default)]
 pub struct Inspection {
     pub mountpoint: MountPoint,
+    /// The node can copy the files at the mount point to a new volume. Release 0.6.0 cannot.
+    pub copies_files: bool,
     /// A mount or automount unit of systemd for the mount point.
     pub mount_unit: Option<String>,
     pub sector_bytes: u64,
@@ -96,4 +98,22 @@ pub struct ReceivedInspection {
     pub result: Result<Inspection, String>,
     /// By the clock of the receiver, in milliseconds since 1970.
     pub received_ms: u64,
+}
+
+/// The node whose files a new volume gets: the one where the service last ran, or else the only one that has files.
+pub fn source_of_files<'a>(
+    plan: &Plan,
+    nodes: &'a [ReceivedInspection],
+    last_node: Option<&NodeName>,
+) -> Option<&'a NodeName> {
+    if !matches!(plan, Plan::CreateVolume { file_system: FileSystem::Ext4 | FileSystem::Xfs, .. }) {
+        return None;
+    }
+    let found = nodes.iter().filter_map(|it| Some((&it.node, it.result.as_ref().ok()?)));
+    let candidates =
+        found.filter(|(node, it)| it.mountpoint == MountPoint::HasFiles && last_node.is_none_or(|last| last == *node));
+    match Vec::from_iter(candidates)[..] {
+        [(node, found)] if found.copies_files => Some(node),
+        _ => None,
+    }
 }

@@ -27,7 +27,7 @@ pub(super) use edits::{attributes, in_start_order, inside_drbd, mount_of_drbd, r
 pub use edits::{edits, nodes_without_mount};
 pub(super) use facts::StorageByNode;
 pub use facts::{Disk, LockManagers, Lockspace, NodeFacts, NodeStorage, Session, Volume, VolumeGroup};
-pub use inspection::{Inspection, InspectionRequest, MountPoint, ReceivedInspection};
+pub use inspection::{Inspection, InspectionRequest, MountPoint, ReceivedInspection, source_of_files};
 pub use paths::{multipath_advice, split_portal};
 pub use steps::{Step, StepRequest, stages};
 

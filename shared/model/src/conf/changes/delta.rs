@@ -262,6 +262,7 @@ fn service_attributes(service: &Service) -> Attributes {
             service.guards_starts.then_some("1").or(service.declines_guard.then_some("0")).map(str::to_owned),
         ),
         ("allow_leftovers", service.allows_leftovers.then(|| "1".to_owned())),
+        ("local_data", service.keeps_local_data.then(|| "1".to_owned())),
         ("require_fencing", service.skips_fencing.then(|| "0".to_owned())),
         ("files", service_files::write_paths(&service.files.paths)),
         ("files_except", service_files::write_paths(&service.files.except)),

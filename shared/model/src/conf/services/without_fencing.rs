@@ -212,6 +212,11 @@ pub fn caveat() -> Sentence {
     )
 }
 
+/// Whether the service has a disk, a replicated folder or a replicated database.
+pub fn has_storage(service: &Service) -> bool {
+    shared_data_of(service).is_some()
+}
+
 /// Why the contents of a service need fencing, as a clause. `None`: they do not.
 fn shared_data_of(service: &Service) -> Option<Sentence> {
     if service.database.is_some() {

@@ -20,7 +20,7 @@ const ADD_WEB: &str = "ccs --addfromtemplate web template=nginx address=$address
 const SYNC_FILES: &str = "ccs --syncfiles web paths=proposed except=new.conf from=$node";
 const EDIT_NGINX: &str = "echo \"add_header X-Edit $number;\" >/etc/nginx/conf.d/edit.conf";
 const SETTINGS: &str = "in_conf ' files='; grep -rh X-Edit /etc/nginx/conf.d --include=edit.conf || true";
-const ADD_FOLDER: &str = "ccs --addfolder files mountpoint=/srv/files size=64M nodes=$nodes";
+const ADD_FOLDER: &str = "ccs --addfolder files mountpoint=/srv/files size=64M nodes=$nodes accept=hidden-files";
 const ADD_SHOP: &str = "ccs --addapp shop directory=/srv/shop address=$address/24 data=shared store=/srv/shop.cluster";
 const SET_BACKUP: &str =
     "install -d -o postgres /srv/backup/$number; ccs --setbackup db repository=/srv/backup/$number";
@@ -62,12 +62,12 @@ pub(super) const STEPS: &[Step] = &[
     command("create-web", ADD_WEB).creates(Template),
     command("create-database", "ccs --adddatabase db type=postgresql address=$address/24").creates(Database),
     command("create-mariadb", "ccs --adddatabase maria type=mariadb address=$address/24").creates(Mariadb),
-    command("create-redis", "ccs --adddatabase cache type=redis address=$address/24").creates(Redis),
+    command("create-redis", "ccs --adddatabase cache type=redis address=$address/24 mode=async").creates(Redis),
     command("create-backups", SET_BACKUP).creates(Backups).effect(HAS_REPOSITORY),
     command("create-application", ADD_SHOP).creates(Application),
     command(
         "create-files",
-        "ccs --addfromtemplate files template=systemd unit=files.service port=8080 address=$address/24",
+        "ccs --addfromtemplate files template=systemd unit=files.service port=8080 address=$address/24 accept=local-data",
     )
     .creates(Folder),
     command("create-folder", ADD_FOLDER).creates(Folder).effect("mountpoint /srv/files"),

@@ -133,7 +133,9 @@ fn store_is_used_only_if_all_nodes_share_it() -> Result<()> {
         extend(shop, "services: {worker: {volumes: ['.:/project:ro']}}")?;
         shop.start_by_hand(1)?;
         refused(shop, &add_app("store=/srv/own"), "/srv/own is not shared by all nodes")?;
-        expect_texts(&shop.sh(1, &add_app("2>&1"))?, &[EXPOSED, "Use store=PATH", "worker mounts all of /srv/shop"])?;
+        refused(shop, &add_app(""), "accept=exposed-volumes")?;
+        let said = shop.sh(1, &add_app("accept=exposed-volumes 2>&1"))?;
+        expect_texts(&said, &[EXPOSED, "Use store=PATH", "worker mounts all of /srv/shop"])?;
         let containers = shop.sh(1, &format!("ln -s {DIRECTORY}/data /mnt/volumes/link; docker ps -q"))?;
         for (words, text) in [
             ("", "No shared directory for the Docker volumes was found next to /srv/shop"),
@@ -159,7 +161,7 @@ fn store_is_used_only_if_all_nodes_share_it() -> Result<()> {
 fn deleted_volume_is_not_created_empty_unasked() -> Result<()> {
     tell_on_mount_point(|_, shop| {
         shop.start_by_hand(1)?;
-        adopt(shop)?;
+        shop.sh(1, &add_app("accept=exposed-volumes"))?;
         // node2 has never run the shop, and has a forgotten volume of that name.
         shop.sh(2, "docker volume create shop_uploads")?;
         shop.sh(1, &format!("cd {DIRECTORY}; tar -cf /root/shop.tar .cluster; rm -rf .cluster"))?;

@@ -36,7 +36,7 @@ fn kinto(mut hosts: LabOptions) -> Result<()> {
         shop.sh(1, &format!("/root/images /opt/{}; cp /root/compose.yaml {DIRECTORY}", old.0))?;
         compose(shop, 1, "up -d || { docker compose logs; false; }")?;
         visit(1, NODE1, old, "plain")?;
-        expect_texts(&shop.sh(1, &add_app(""))?, &["if they keep failing: db, web"])?;
+        expect_texts(&shop.sh(1, &add_app("accept=container-files"))?, &["if they keep failing: db, web"])?;
         visit(1, ADDRESS, old, "adopted")?;
         shop.sh(1, &format!("/root/images /opt/{}; {CCS} --updateapp shop images=local", new.0))?;
         visit(1, ADDRESS, new, "updated")?;

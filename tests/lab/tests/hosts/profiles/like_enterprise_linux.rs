@@ -28,7 +28,7 @@ const DNF_AUTOMATIC: &str = "publish-updates; systemctl start --no-block dnf-aut
 fn web_server_survives_updates_and_faults() {
     let site = Site::create(&ENTERPRISE_LINUX);
     site.run(1, "[ ! -e /var/lib/dpkg ]; nmcli --terse device | grep eth0:ethernet:connected:");
-    let samba = "ccs --addfromtemplate share template=samba address=10.77.0.101/24 files=proposed --dry-run";
+    let samba = "ccs --addfromtemplate share template=samba address=10.77.0.101/24 local=/srv files=proposed --dry-run";
     let preview = site.run(1, samba);
     assert!(preview.contains("/etc/samba") && !preview.contains("/etc/httpd"), "{preview}");
     site.follow_network_advice();

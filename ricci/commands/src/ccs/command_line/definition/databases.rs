@@ -13,7 +13,7 @@ pub(super) const DATABASES: Topic = Topic {
             .about(
                 "Install the server on every node first. The command creates replicas, prints the login, and waits \
                  until a client gets an answer. It needs address, or probe_port and clients. Redis and Valkey take \
-                 no clients and are always asynchronous, so a failover can lose their last writes.",
+                 no clients, and need mode=async because a failover can lose their last writes.",
             )
             .keys(Keys::Only(&[ADDDATABASE, &[ACCEPT]]))
             .examples(&["db type=postgresql address=192.0.2.81/24"]),

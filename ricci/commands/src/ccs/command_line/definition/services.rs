@@ -15,7 +15,8 @@ pub(super) const SERVICES: Topic = Topic {
             .about(
                 "Install the server on every node first. The command checks the nodes, stops the server and \
                  disables it at boot, adds the service, and tests it with a client. Without size or device, each \
-                 node keeps its own files. The template nfs requires one of them.",
+                 node keeps its own files. The template nfs requires one of them. A database or Samba requires one \
+                 of them or local; see also --adddatabase.",
             )
             .keys(Keys::Only(&[ADDFROMTEMPLATE, &[ACCEPT]]))
             .examples(&[
@@ -178,7 +179,8 @@ const ADDFROMTEMPLATE: &[Key] = &[
     SPACE,
     key("device", "DEVICE", "Keep the data on this shared disk: a path, LABEL=NAME or UUID=ID."),
     key("mountpoint", "DIR", "Of the folder or disk.").by_default("where the server has its data, or /srv/NAME"),
-    key("source", "NODE", "Its data is copied.").by_default("the node with the most data"),
+    key("source", "NODE", "Its data is copied.").by_default("the node on which the server runs"),
+    key("local", "DIR,...", "Directories whose data may stay on each node."),
     key("require_fencing", "1|0", "0: fail over without fencing. Only without shared data.").by_default("1"),
     key("gateway", "ADDRESS|none", "Without fencing: the first connectivity target.")
         .by_default("the gateway of the nodes"),
@@ -191,7 +193,7 @@ const ADDFROMTEMPLATE: &[Key] = &[
     key("port", "PORT", "For systemd and script: the TCP port of the client check.")
         .by_default("a port of the running server"),
     key("page", "PATH|URL", "A page that needs the back end. Its client check only reports."),
-    key("target", "NETWORK", "For nfs: the clients.").by_default("the network of the address"),
+    key("target", "NETWORK", "Required for nfs: the host or network that may mount the export."),
     key("options", "OPTION,...", "For nfs: the export options.").by_default("rw,sync"),
     key("xmlfile", "PATH", "For vm: its definition."),
     key("interface", "NAME", "The interface for the address. Required in AWS and Google Cloud."),

@@ -53,6 +53,7 @@ pub(super) const STORAGE: Topic = Topic {
             .examples(&["192.0.2.5 iqn.2026-01.com.example:data"]),
         long_value("addvolume", "DISK", NOTHING, "create a volume on a shared disk and add it to a service")
             .then("OPTIONS")
+            .about("For ext4 and xfs, the files at the mount point are copied from the node that runs the service.")
             .keys(Keys::Only(&[ADDVOLUME, &[ACCEPT]]))
             .examples(&["DISK group=web mountpoint=/var/www service=web"]),
         long_value("growvolume", "GROUP/VOLUME", NOTHING, "enlarge a volume and its file system")

@@ -1,6 +1,6 @@
 //! Checks of what the nodes found when they inspected the disk and the mount point of a new file system.
 
-use super::{Finding, error, warning};
+use super::{Finding, Loss, error, loss, warning};
 use crate::setup::storage::{Inspection, InspectionRequest, MountPoint, Plan, ReceivedInspection};
 use crate::wire::api::CLOCK_APART_MS;
 use model::ids::NodeName;
@@ -17,8 +17,9 @@ struct NodeInspection<'a> {
     clock_ahead_ms: i64,
 }
 
-/// The second part of the pre-flight checks, for a plan that has passed `check`.
-pub fn check_inspections(plan: &Plan, nodes: &[ReceivedInspection]) -> Vec<Finding> {
+/// The second part of the pre-flight checks, for a plan that has passed `check`. `source`: the node whose files the
+/// new file system gets.
+pub fn check_inspections(plan: &Plan, nodes: &[ReceivedInspection], source: Option<&NodeName>) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut all = Vec::new();
     for ReceivedInspection { node, subjects, result, received_ms } in nodes {
@@ -35,7 +36,7 @@ pub fn check_inspections(plan: &Plan, nodes: &[ReceivedInspection]) -> Vec<Findi
         }
     }
     for (place, seen) in all.iter().enumerate() {
-        findings.extend(check_mount_point(seen));
+        findings.extend(check_mount_point(seen, source));
         findings.extend(check_disk(seen));
         findings.extend(check_failover(seen));
         findings.extend(check_clock(seen, &all[0]));
@@ -46,12 +47,17 @@ pub fn check_inspections(plan: &Plan, nodes: &[ReceivedInspection]) -> Vec<Findi
     findings
 }
 
-fn check_mount_point(&NodeInspection { node, subjects, found, .. }: &NodeInspection<'_>) -> Vec<Finding> {
+fn check_mount_point(
+    &NodeInspection { node, subjects, found, .. }: &NodeInspection<'_>,
+    source: Option<&NodeName>,
+) -> Vec<Finding> {
     let mountpoint = &subjects.mountpoint;
     let content = match found.mountpoint {
         MountPoint::Empty => None,
-        MountPoint::HasFiles => Some(warning(
-            Some(node),
+        MountPoint::HasFiles if source == Some(node) => None,
+        MountPoint::HasFiles => Some(loss(
+            node,
+            Loss::HiddenFiles,
             sentence!("The new file system hides the files in {mountpoint} on {node}", mountpoint, node),
             sentence!(
                 "If you need the files that are now in the mount point, move them away first, and copy them to \
@@ -150,8 +156,9 @@ fn check_failover(&NodeInspection { node, subjects, found, .. }: &NodeInspection
         )
     });
     let units = found.units_at_boot.iter().map(|unit| {
-        warning(
-            Some(node),
+        loss(
+            node,
+            Loss::StrayUnits,
             sentence!("{unit} starts when {node} boots, before the disk {id} is mounted", unit, node, id),
             sentence!("Run on {node}: systemctl disable {unit}", node, unit),
         )
@@ -244,7 +251,7 @@ mod tests {
     fn findings(damage: fn(&mut Inspection)) -> Vec<(Severity, String)> {
         let mut nodes = ["node1", "node2"].map(inspected);
         damage(nodes[1].result.as_mut().unwrap());
-        check_inspections(&create(), &nodes).into_iter().map(|one| (one.severity, one.text.to_string())).collect()
+        check_inspections(&create(), &nodes, None).into_iter().map(|one| (one.severity, one.text.to_string())).collect()
     }
 
     #[test]

@@ -10,7 +10,7 @@ mod volumes;
 
 use super::facts::StorageByNode;
 use super::{NodeFacts, NodeStorage, Plan, edits};
-use crate::setup::review::{self, Finding};
+use crate::setup::review::{self, Finding, Loss};
 use crate::wire::severity::Severity;
 use model::conf::types::Conf;
 use model::conf::{self, LoadedConf};
@@ -28,6 +28,10 @@ fn error(node: Option<&NodeName>, text: Sentence, remedy: Sentence) -> Finding {
 
 fn warning(node: Option<&NodeName>, text: Sentence, remedy: Sentence) -> Finding {
     Finding { severity: Severity::Warning, ..error(node, text, remedy) }
+}
+
+fn loss(node: &NodeName, kind: Loss, text: Sentence, remedy: Sentence) -> Finding {
+    Finding { node: Some(node.clone()), ..review::loss(kind, text, remedy) }
 }
 
 /// The pre-flight checks of a plan.
@@ -74,7 +78,8 @@ pub fn check(plan: &Plan, nodes: &[NodeFacts], conf: &Conf) -> Vec<Finding> {
 
 /// The errors that a plan would add to the configuration. They must be found before a disk is erased.
 pub fn check_edits(plan: &Plan, current: &LoadedConf, nodes: &[NodeFacts]) -> Vec<Finding> {
-    let finding = |text: Text, remedy: Text| Finding { node: None, severity: Severity::Error, text, remedy, loss: None };
+    let finding =
+        |text: Text, remedy: Text| Finding { node: None, severity: Severity::Error, text, remedy, loss: None };
     let mut document = current.document.clone();
     let applied = edits(plan, &current.document, nodes)
         .and_then(|edits| conf::edit::apply_all(&mut document, &edits).map_err(|(_, error)| error));

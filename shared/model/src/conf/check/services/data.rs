@@ -15,7 +15,8 @@ use crate::ids::ServiceName;
 use crate::sentence;
 use crate::sentence::Sentence;
 
-/// The attribute of a service that counts how often its files were moved into a replicated folder or out of one.
+/// The attribute of a service that counts how often its files were moved into a replicated folder, out of one, or
+/// onto a new volume.
 pub const GENERATION: &str = "data_generation";
 /// The rule that the cluster itself enforces. luci and `ccs` of earlier releases break the others with good reason.
 pub const OLDER_DATA: &str = "data-outdated";
@@ -129,7 +130,9 @@ pub fn check_data(old: &LoadedConf, new: &LoadedConf) -> Vec<Finding> {
             number = active.saturating_add(1)
         );
         let switches = offered < active && had.symmetric_difference(&has).any(|mount| mount.folder.is_some());
-        if switches || (leaves_node && had.iter().all(|mount| mount.folder.is_none())) {
+        // The originals are still beneath the mount point of a volume that has got them.
+        let uncovers = offered < active && had.iter().any(|mount| has.iter().all(|other| other.path != mount.path));
+        if switches || uncovers || (leaves_node && had.iter().all(|mount| mount.folder.is_none())) {
             let name = service.name.bare();
             let text = sentence!(
                 "the files of {name} have been moved since this version of the configuration was saved",

@@ -1,27 +1,37 @@
 //! Changes the shared storage: runs each node's steps, compares what the nodes then see, and adds a new volume to the
 //! configuration. `management::setup::storage` has the checks and chooses the steps.
 
+mod files;
+
 use calls::claims::Claim;
 use futures_util::future::join_all;
 use management::health::checks::Severity;
+use management::setup::folders::edits::next_generation;
 use management::setup::review::Finding;
 use management::setup::storage::{self, InspectionRequest, NodeFacts, Plan, ReceivedInspection, StepRequest};
+use model::conf::edit::ServiceSpec;
 use model::conf::{Document, Edit, load};
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::{Sentence, Text};
 use serde::{Deserialize, Serialize};
 
+pub use self::files::FileCopy;
 use super::runner::guard;
 use crate::runner::cluster::Cluster;
 use crate::runner::context::{Context, saved};
 use crate::runner::failure::{Failure, Result, outdated};
 use crate::runner::preview::Preview;
 use crate::runner::procedure::{Preconditions, Procedure, Stage, called};
+pub use crate::steps::storage::facts;
+use crate::steps::storage::{refuse_all, refuse_errors};
 
 steps! {
     Prepare = "storage": "Prepare the storage",
     Compare = "storage-compare": "Compare the nodes",
+    /// Instead of `Compare`, so that an earlier release cannot continue the task without the copy.
+    Move = "storage-move": "Move the files",
+    Start = "service-start": "Start and test the service",
 }
 
 /// The password of an iSCSI target is the secret of the task.
@@ -30,33 +40,12 @@ pub struct Storage {
     pub plan: Plan,
     /// Which node does what, as planned when the storage was checked.
     pub stages: Vec<Vec<(NodeName, storage::Step)>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<FileCopy>,
 }
 
 pub fn has_errors(findings: &[Finding]) -> bool {
     findings.iter().any(|finding| finding.severity == Severity::Error)
-}
-
-/// Fails with the errors among the findings, each with its remedy.
-pub(crate) fn refuse_errors(findings: &[Finding]) -> Result<()> {
-    let errors = findings.iter().filter(|finding| finding.severity == Severity::Error);
-    refuse_all(errors)
-}
-
-fn refuse_all<'a>(findings: impl Iterator<Item = &'a Finding>) -> Result<()> {
-    let told: Vec<Text> = findings.map(|it| Text::sentences([it.text.clone(), it.remedy.clone()])).collect();
-    if told.is_empty() {
-        return Ok(());
-    }
-    Err(Failure::refused(Text::join(&told, |first, rest| sentence!("{first} {rest}", first, rest))))
-}
-
-/// The storage of every node, as the nodes report it now.
-pub async fn facts(cluster: &dyn Cluster) -> Result<Vec<NodeFacts>> {
-    let nodes = cluster.nodes().await?;
-    let found = join_all(nodes.iter().map(|node| cluster.call(node, calls::STORAGE, &()))).await;
-    let facts =
-        |(name, storage): (NodeName, Result<_>)| NodeFacts { name, storage: storage.map_err(|it| it.to_string()) };
-    Ok(nodes.into_iter().zip(found).map(facts).collect())
 }
 
 async fn inspect(cluster: &dyn Cluster, node: NodeName, subjects: InspectionRequest) -> ReceivedInspection {
@@ -67,7 +56,8 @@ async fn inspect(cluster: &dyn Cluster, node: NodeName, subjects: InspectionRequ
 impl Storage {
     /// Checks a plan on all nodes. There are no steps if the findings contain an error.
     pub async fn plan(cluster: &dyn Cluster, plan: &Plan) -> Result<(Vec<Finding>, Option<Self>)> {
-        let facts = facts(cluster).await?;
+        let mut facts = facts(cluster).await?;
+        let mut copy = None;
         let current = load(&cluster.conf().await?);
         let conf = current.conf.as_ref().ok_or_else(|| Failure::refused("correct the errors in cluster.conf first"))?;
         let mut findings = storage::check(plan, &facts, conf);
@@ -78,10 +68,14 @@ impl Storage {
             let asked =
                 |it: &NodeFacts| Some(inspect(cluster, it.name.clone(), InspectionRequest::of(plan, &it.name, conf)?));
             let asked: Vec<_> = facts.iter().filter_map(asked).collect();
-            findings.extend(storage::check_inspections(plan, &join_all(asked).await));
+            let inspections = join_all(asked).await;
+            copy = FileCopy::plan(cluster, plan, &inspections).await;
+            findings.extend(storage::check_inspections(plan, &inspections, copy.as_ref().map(|it| &it.source)));
         }
+        // The first node creates a volume.
+        facts.sort_by_key(|node| copy.as_ref().is_some_and(|it| it.source != node.name));
         let steps =
-            (!has_errors(&findings)).then(|| Self { plan: plan.clone(), stages: storage::stages(plan, &facts) });
+            (!has_errors(&findings)).then(|| Self { plan: plan.clone(), stages: storage::stages(plan, &facts), copy });
         Ok((findings, steps))
     }
 
@@ -120,7 +114,12 @@ impl Storage {
     }
 
     fn edits(&self, text: &str, facts: &[NodeFacts]) -> Result<Vec<Edit>> {
-        Ok(storage::edits(&self.plan, &Document::parse(text).0, facts)?)
+        let document = Document::parse(text).0;
+        let mut edits = storage::edits(&self.plan, &document, facts)?;
+        if let (Some(_), [Edit::SetService { name, attributes, .. }]) = (&self.copy, edits.as_mut_slice()) {
+            attributes.extend(ServiceSpec::read(&document, name).as_ref().map(next_generation));
+        }
+        Ok(edits)
     }
 }
 
@@ -134,7 +133,10 @@ impl Procedure for Storage {
     fn stages(&self) -> Vec<Stage<Step>> {
         let nodes = |stage: &Vec<(NodeName, _)>| Some(stage.iter().map(|(node, _)| node.clone()).collect());
         let stages = self.stages.iter().map(|stage| Stage { step: Step::Prepare, nodes: nodes(stage) });
-        stages.chain([Stage::once(Step::Compare)]).collect()
+        match &self.copy {
+            Some(copy) => stages.chain([Step::Move, Step::Start].map(|step| Stage::at(step, &copy.source))).collect(),
+            None => stages.chain([Stage::once(Step::Compare)]).collect(),
+        }
     }
 
     fn terms(&self, _: Step, _: Option<&NodeName>) -> Preconditions {
@@ -153,7 +155,8 @@ impl Procedure for Storage {
         preview.change_conf(&|text| self.edits(text, &facts)).await
     }
 
-    /// Changes are discarded only right after the review. `prepare` erases disks on the same condition.
+    /// Changes are discarded only right after the review. `prepare` erases disks on the same condition, and
+    /// `move_files` checks its premises between its passes.
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         if step == Step::Prepare && matches!(self.step_of(ctx)?, storage::Step::ConnectDrbd { discard: true, .. }) {
             guard::require_consent(ctx)?;
@@ -162,9 +165,19 @@ impl Procedure for Storage {
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
-        match step {
-            Step::Prepare => self.prepare(ctx).await,
-            Step::Compare => self.compare(ctx).await,
+        match (step, &self.copy) {
+            (Step::Prepare, _) => self.prepare(ctx).await,
+            (Step::Compare, _) => self.compare(ctx).await,
+            (Step::Move, Some(copy)) => Box::pin(copy.move_files(self, ctx)).await,
+            (Step::Start, Some(copy)) => Box::pin(crate::folders::resume(ctx, &copy.service)).await,
+            (Step::Move | Step::Start, None) => Err(Failure::refused("this task has no such step")),
+        }
+    }
+
+    async fn undo(&self, ctx: &Context<'_>) -> Result<()> {
+        match &self.copy {
+            Some(copy) if ctx.step.name != Step::Prepare.name() => copy.roll_back(ctx).await,
+            _ => Ok(()),
         }
     }
 }
