@@ -1,8 +1,6 @@
 //! Decides whether a caller with the corosync key is a node of this cluster. Revoked managers and deleted nodes may
 //! have the key too, so this ricci calls the nodes at their addresses in the cluster, and one of them must have the
 //! ticket for the call (`commands::cluster::root_ticket`).
-//!
-//! Earlier releases write no tickets. Their ricci does not have the route for this question, which tells them apart.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -23,7 +21,6 @@ use management::wire::api::ProblemCode;
 use management::wire::managers::{KeyProof, RootQuestion};
 use model::ids::NodeName;
 use node::fingerprint::Fingerprint;
-use reqwest::StatusCode;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
@@ -42,8 +39,6 @@ const ANSWER_BYTES_MAX: usize = 4096;
 pub(crate) enum Confirmation {
     Given,
     Denied,
-    /// Its release has no such tickets.
-    Unsupported,
     Unreachable,
 }
 
@@ -79,10 +74,6 @@ impl TicketQuery<'_> {
         let Ok(response) = peer.post(path).json(&question).timeout(ANSWER_WAIT).send().await else {
             return Confirmation::Unreachable;
         };
-        // ricci refuses an unknown path as unpaired.
-        if response.status() == StatusCode::UNAUTHORIZED {
-            return Confirmation::Unsupported;
-        }
         match body(response, ANSWER_BYTES_MAX).await {
             Some(KeyProof { proof }) if peer.has_key(key, &proof) => Confirmation::Given,
             _ => Confirmation::Denied,
@@ -126,7 +117,6 @@ pub(crate) async fn confirm_call(
 pub(crate) struct PeerCall {
     app: Arc<App>,
     pub(crate) caller: Caller,
-    /// Empty from earlier releases.
     nonce: String,
 }
 
@@ -153,12 +143,7 @@ impl PeerCall {
         }
     }
 
-    pub(crate) async fn comes_from_address_of(&self, node: &NodeName) -> bool {
-        self.address_of(node).await.is_some_and(|address| self.comes_from(address))
-    }
-
-    /// Fails unless a node of cluster.conf confirms the call, or runs an earlier release. Such a node can call from any
-    /// of its addresses, and need not be a member, so nothing tells its calls from those of others.
+    /// Fails unless a node of cluster.conf confirms the call.
     pub(crate) async fn require_node(&self, fallback: Fallback) -> Result<(), ApiError> {
         let nodes = self.nodes().await;
         let addresses = join_all(nodes.iter().map(|node| self.address_of(node))).await;
@@ -172,7 +157,7 @@ impl PeerCall {
             }
             while let Some(answer) = answers.next().await {
                 match answer {
-                    Confirmation::Given | Confirmation::Unsupported => return Ok(()),
+                    Confirmation::Given => return Ok(()),
                     Confirmation::Unreachable if fallback == Fallback::Address => return Ok(()),
                     Confirmation::Unreachable | Confirmation::Denied => {}
                 }

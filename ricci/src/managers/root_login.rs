@@ -81,6 +81,6 @@ async fn verify(app: &App, key: &[u8], client: &Fingerprint, login: &RootLogin) 
     match query.send(address, key).await {
         Confirmation::Given => Ok(()),
         Confirmation::Unreachable => Err(silent()),
-        Confirmation::Denied | Confirmation::Unsupported => Err(format!("ricci on {node} has not confirmed the login")),
+        Confirmation::Denied => Err(format!("ricci on {node} has not confirmed the login")),
     }
 }

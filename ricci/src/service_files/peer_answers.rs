@@ -8,8 +8,6 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use machine::packages::Packages;
-use model::agents::footprint::{FootprintItem, things};
-use model::conf::services::start_order::start_order;
 use model::ids::NodeName;
 use model::sentence;
 use node::service_files::Result;
@@ -46,25 +44,12 @@ async fn require_member(ctx: &Context, call: &PeerCall, from: &NodeName) -> Resu
     }
     match call.confirmation_by(from).await {
         Confirmation::Given => Ok(()),
-        Confirmation::Unsupported if has_address_of(ctx, call, from).await? => Ok(()),
         Confirmation::Unreachable => Err(sentence!("ricci on {node} is not responding", node = from)),
-        Confirmation::Unsupported | Confirmation::Denied => {
+        Confirmation::Denied => {
             call.log_refusal();
             Err(sentence!("ricci on {node} has not confirmed the request", node = from))
         }
     }
-}
-
-/// A member of an earlier release calls from whichever address its kernel chooses, even from that of a service.
-async fn has_address_of(ctx: &Context, call: &PeerCall, member: &NodeName) -> Result<bool> {
-    let source = call.caller.address.ip();
-    let is_floating =
-        ctx.conf.services.iter().flat_map(start_order).flat_map(things).any(|it| it == FootprintItem::Address(source));
-    if is_floating || call.comes_from_address_of(member).await {
-        return Ok(true);
-    }
-    let offer: Offer = ctx.ask(member, Question::Offer { known: None }).await?;
-    Ok(offer.names.contains(&source.to_string()))
 }
 
 async fn answer(

@@ -58,7 +58,7 @@ fn start_asked() -> (Node, FakeRgmanager) {
 enum Client {
     /// The client of the product, which writes its tickets below this folder. It calls from 127.0.0.1.
     WithTicket(PathBuf),
-    /// Calls from this address without a ticket, as earlier releases do.
+    /// Calls from this address without a ticket.
     From(&'static str),
 }
 
@@ -133,8 +133,8 @@ async fn node_without_ricci_gets_the_bundle_and_the_facts_at_its_address() {
     assert_eq!(Client::From(MEMBER).gets(&asked).await, "bundle facts");
 }
 
-/// Like the ricci of an earlier release, it is alive and refuses an unknown path as unpaired.
-async fn serve_as_earlier_release(listener: tokio::net::TcpListener, alive: String) {
+/// It looks like a ricci, and answers every question with the status 401.
+async fn serve_without_key(listener: tokio::net::TcpListener, alive: String) {
     let key = rcgen::KeyPair::generate().unwrap();
     let certificate = rcgen::CertificateParams::default().self_signed(&key).unwrap().der().clone();
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
@@ -155,16 +155,15 @@ async fn serve_as_earlier_release(listener: tokio::net::TcpListener, alive: Stri
 }
 
 #[tokio::test]
-async fn member_of_an_earlier_release_gets_files_at_its_own_and_at_floating_addresses() {
+async fn refusal_at_the_address_of_a_node_confirms_no_call() {
     let (asked, _rgmanager) = start_asked();
     let other = Node::start();
     let alive = Manager::new().json(&other, path::ALIVE).await.to_string();
     let listener = tokio::net::TcpListener::bind((MEMBER, asked.port)).await.unwrap();
-    tokio::spawn(serve_as_earlier_release(listener, alive));
-    for source in [MEMBER, FLOATING] {
-        assert_eq!(Client::From(source).gets(&asked).await, "files bundle facts", "{source}");
+    tokio::spawn(serve_without_key(listener, alive));
+    for source in [MEMBER, FLOATING, ELSEWHERE] {
+        assert_eq!(Client::From(source).gets(&asked).await, "", "{source}");
     }
-    assert_eq!(Client::From(ELSEWHERE).gets(&asked).await, "bundle facts");
 }
 
 /// Asks a ricci as its own rgmanager does.

@@ -19,7 +19,7 @@ use rustls::crypto::aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256;
 
 use crate::cluster::root_ticket::{Ticket, TicketPurpose};
 
-/// Names the ticket of a call. Earlier releases ignore it.
+/// Names the ticket of a call.
 pub const NONCE_HEADER: &str = "x-cluster-call";
 
 const ALIVE_LIMIT: Duration = Duration::from_secs(3);
