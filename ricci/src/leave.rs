@@ -2,6 +2,7 @@
 
 use machine::atomic_files;
 use management::wire::api::ProblemCode;
+use model::ids::ConfDigest;
 use node::conf::store;
 use node::corosync::addresses;
 use node::fencing::device_addresses::FenceAddresses;
@@ -11,13 +12,23 @@ use super::app::App;
 use super::host::{Daemon, Host};
 use super::{legacy, rebuild};
 use crate::auth::pins;
-use crate::cluster::conf::refuse_while_running;
+use crate::cluster::conf::{on_disk, refuse_while_running};
 use crate::cluster::{corosync_key, tasks, witness};
 use crate::http::problem::ApiError;
 
 /// Removes this node from its cluster permanently: deletes the configuration and key, and disables the start at boot.
 pub(super) async fn leave(app: &App, who: &str) -> Result<(), ApiError> {
     let _one_at_a_time = app.changing_files.lock().await;
+    erase(app, who).await
+}
+
+/// Like `leave`, unless cluster.conf has been replaced: the node may have been added again.
+pub(super) async fn leave_if_unchanged(app: &App, who: &str, digest: &ConfDigest) -> Result<(), ApiError> {
+    let _one_at_a_time = app.changing_files.lock().await;
+    if on_disk(app).await?.is_some_and(|conf| conf.digest == *digest) { erase(app, who).await } else { Ok(()) }
+}
+
+async fn erase(app: &App, who: &str) -> Result<(), ApiError> {
     refuse_while_running(app, "stop it on this node before you remove the node").await?;
     let corosync = app.host.state(Daemon::Corosync).await.map_err(|error| ApiError::internal(&error))?;
     if corosync.running {

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use super::handlers;
 use crate::app::App;
 use crate::cluster::survival::{accept_risk, fail_service, repeat_checks, survival};
-use crate::cluster::{clean_leaves, corosync_times, package_updates, peers, repair, tasks, witness};
+use crate::cluster::{clean_leaves, corosync_times, deleted_node, package_updates, peers, repair, tasks, witness};
 use crate::fencing::fence_tests;
 use crate::health::{diagnosis, metrics, support, usage};
 use crate::http::caller::{Caller, Manager};
@@ -142,6 +142,8 @@ pub(crate) fn table() -> Vec<Route> {
             clean_leaves::answer_peer,
         )
         .open(),
+        route(calls::PEER_NODES, "The nodes of the cluster, for a node with the same key.", deleted_node::answer_peer)
+            .open(),
         route(calls::NODE, "Status of this node.", handlers::node),
         route(calls::HEALTH, "Disk space, clock, certificates and links of this node.", handlers::node_health),
         route(calls::DIAGNOSIS, "Why a node has not joined or `service` does not run.", diagnosis::diagnosis),

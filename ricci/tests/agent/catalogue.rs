@@ -274,6 +274,7 @@ async fn the_openapi_document_has_every_path() {
         calls::PEER_ROOT.spec.path,
         calls::PEER_CALL.spec.path,
         calls::PEER_CLEAN_LEAVE.spec.path,
+        calls::PEER_NODES.spec.path,
         calls::PROPOSE_FILES.spec.path,
         calls::COMPARE_FILES.spec.path,
         calls::FILES_STEP.spec.path,

@@ -23,6 +23,7 @@ use management::wire::bundle::{BundlePart, PART_MAX_BYTES, PeerBundleAnswer, Pee
 use management::wire::clean_leave::CleanLeaveAnswer;
 use management::wire::logs::{LogQuery, NodeLog};
 use management::wire::managers::{KeyProof, PairedManagers, Revocation, RootLogin, RootQuestion};
+use management::wire::node_list::NodeListAnswer;
 use management::wire::packages::{NodePackages, UpdatePackages};
 use management::wire::servers::{InspectServer, ServerFacts, ServerStep};
 use management::wire::service_files::{CompareFiles, FileDifferences, FileHistory, FilesStep, Programs};
@@ -60,6 +61,7 @@ pub const ROOT_LOGIN: Call<RootLogin, KeyProof> = Call::new(Post, "/v1/root/logi
 pub const PEER_ROOT: Call<RootQuestion, KeyProof> = Call::new(Post, "/v1/root/peer");
 pub const PEER_CALL: Call<RootQuestion, KeyProof> = Call::new(Post, "/v1/calls/peer");
 pub const PEER_CLEAN_LEAVE: Call<KeyProof, CleanLeaveAnswer> = Call::new(Post, "/v1/clean-leave/peer");
+pub const PEER_NODES: Call<KeyProof, NodeListAnswer> = Call::new(Post, "/v1/nodes/peer");
 pub const NODE: Call<(), api::NodeReport> =
     Call::new(Get, path::NODE).server_timeout_s(WITH_SYSTEMD_S).tolerate_stalls();
 pub const HEALTH: Call<(), api::NodeHealth> =

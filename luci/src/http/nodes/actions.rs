@@ -80,8 +80,8 @@ fn order_words(order: &str, node: &str) -> Option<(Text, Vec<Text>, Text)> {
             &[
                 "Services move to other nodes, the cluster software stops on this node, and the node is removed \
                     from the configuration. Its copy of the cluster key is deleted.",
-                "If the node is unreachable, luci removes it from the configuration but cannot stop anything \
-                     on it. In that case, make sure that the node stays powered off.",
+                "If the node is unreachable, luci only removes it from the configuration. The node stops and \
+                     deletes its key as soon as it reaches the cluster again.",
             ],
             sentence!("Delete {node}", node),
         ),
@@ -108,7 +108,7 @@ fn commands_of(order: &str, node: &str) -> Vec<String> {
         "join" => vec![on_node("--start")],
         "leave" => vec![on_node("--stop")],
         "reboot" => vec![commands::line(["ssh", node, "systemctl", "reboot"])],
-        "delete" => vec![on_node("--stop"), commands::line(["ccs", "--rmnode", node])],
+        "delete" => vec![commands::line(["ccs", "--rmnode", node])],
         _ => request_of(order, node).iter().map(commands::of_request).collect(),
     }
 }

@@ -88,6 +88,7 @@ fn run(options: &Options) -> Result<String, CcsError> {
         Some("discard") => discard(options)?,
         Some("checkconf") => check_conf(options)?,
         Some("setfencedev") => plans::fence_devices::set(options)?,
+        Some("rmnode") => plans::delete_node::run(options)?,
         Some("movesecrets") => move_secrets(options)?,
         Some(command) if plans::commands::is_known(command) => plans::commands::run(command, options)?,
         Some(command) if plans::databases::EDITS.contains(&command) => plans::databases::edit(command, options)?,

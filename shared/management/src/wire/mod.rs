@@ -5,6 +5,7 @@ pub mod bundle;
 pub mod clean_leave;
 pub mod logs;
 pub mod managers;
+pub mod node_list;
 pub mod packages;
 pub mod servers;
 pub mod service_files;

@@ -272,8 +272,10 @@ fn removed_node_gives_the_address_up_when_the_cluster_starts_its_service() {
     let lab = &site.cluster.lab;
     let _evidence = lab.evidence_on_panic();
     site.start("Yes");
+    // Its ricci would find out that the node is deleted.
+    sh(&site.cluster, 1, "systemctl disable --now ricci");
     site.lose_first_host();
-    let warning = lab.sh_ok(Endpoint::Host(2), "ccs --rmnode node1 2>&1").unwrap();
+    sh(&site.cluster, 2, "ccs --rmnode node1");
     sh(&site.cluster, 2, "ccs --setservice web require_fencing=1");
     site.boot_first_host_alone();
 
@@ -285,7 +287,6 @@ fn removed_node_gives_the_address_up_when_the_cluster_starts_its_service() {
     std::thread::sleep(OBSERVED);
     let spans = watch.finish().unwrap();
     assert!(matches!(&spans[..], [span] if span.host == 2), "{spans:?}");
-    assert!(warning.contains("node1 still has its old cluster.conf"), "{warning}");
 }
 
 #[test]

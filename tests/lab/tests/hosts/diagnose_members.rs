@@ -175,9 +175,12 @@ fn removed_node_is_added_again_and_its_missing_fence_method_is_named() {
     cluster.formed().unwrap();
     (1..=3).for_each(|host| drop(sh(&cluster, host, "echo ricci:westos | chpasswd")));
     sh(&cluster, 3, "for node in node1 node2 node3; do ccs -h $node -p westos --getversion; done");
-    sh(&cluster, 3, "systemctl stop rgmanager corosync && cp /etc/cluster/cluster.conf /root");
-    sh(&cluster, 3, "ccs -h node1 --rmnode node3 && cp /root/cluster.conf /etc/cluster");
-    follow(&cluster, 3, "node-not-listed");
+    // Without its ricci, the node keeps its cluster.conf.
+    sh(&cluster, 3, "systemctl stop rgmanager corosync ricci && ccs -h node1 --rmnode node3");
+    let add = cause(&cluster, 3, "node-not-listed")["command"].take();
+    sh(&cluster, 3, "systemctl start ricci");
+    shows(&cluster, 3, "test -e /etc/cluster/cluster.conf || echo deleted", "deleted");
+    sh(&cluster, 3, add.as_str().unwrap());
     follow(&cluster, 3, "not-running");
     cluster.wait_members(1, &[1, 2, 3], SOON).unwrap();
 

@@ -79,6 +79,8 @@ fn root_of_a_node_needs_no_password_unlike_other_users_and_a_deleted_node() -> a
     sh(cluster, 3, "ccs --stop");
     cluster.wait_members(1, &[1, 2], SOON)?;
     refused(3, "ccs --sync", "is in a running cluster");
+    // Without its ricci, the node keeps the key.
+    sh(cluster, 3, "systemctl stop ricci");
     sh(cluster, 1, "ccs --rmnode node3");
     shows(cluster, 1, "grep -q 'clusternode name=.node3' /etc/cluster/cluster.conf || echo deleted", "deleted");
     refused(3, "ccs -h node1 --getconf", "node3 is not in its cluster.conf");

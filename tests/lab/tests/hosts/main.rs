@@ -23,6 +23,7 @@ mod database_first_start;
 mod database_habits;
 mod database_redundancy;
 mod database_upkeep;
+mod deleted_nodes;
 mod diagnose;
 mod diagnose_members;
 mod differences;

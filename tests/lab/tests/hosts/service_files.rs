@@ -301,6 +301,8 @@ fn corosync_key_alone_gives_no_files_and_members_get_them_from_any_address() {
     cluster.wait_members(1, &[1, 2, 3], SOON).unwrap();
     sh(cluster, 3, "ccs --stop");
     cluster.wait_members(1, &[1, 2], SOON).unwrap();
+    // Without its ricci, the node keeps the key.
+    sh(cluster, 3, "systemctl stop ricci");
     sh(cluster, 1, "ccs --rmnode node3");
     shows(cluster, 1, "grep -q 'clusternode name=.node3' /etc/cluster/cluster.conf || echo deleted", "deleted");
     (1..=2).for_each(|host| drop(sh(cluster, host, "echo ricci:westos | chpasswd")));

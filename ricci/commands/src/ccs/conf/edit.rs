@@ -7,7 +7,7 @@ use model::agents::mapping;
 use model::conf::edit::{
     AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, InstanceSpec, MethodSpec, ServiceSpec,
 };
-use model::conf::{Document, Edit, ElementId, apply, load_view, new_document};
+use model::conf::{Document, Edit, ElementId, apply, new_document};
 use model::ids::{ConfVersion, DomainName, NodeId, NodeName, ServiceName};
 
 use super::section;
@@ -62,7 +62,7 @@ fn one(command: &str, words: &[String], options: &Options, edited: &mut EditedCo
             add_node(document, name, options)?;
             edited.said = format!("Node {name} added.\n");
         }
-        ("rmnode", [name]) => edited.note = remove_node(document, name)?,
+        ("rmnode", [name]) => remove_node(document, name)?,
         ("addalt" | "rmalt", [node, altname]) => set_altname(document, node, altname, command == "addalt")?,
         ("addmethod", [method, node]) => {
             add_method(document, method, node)?;
@@ -191,19 +191,11 @@ fn add_node(document: &mut Document, name: &str, options: &Options) -> Result<()
     Ok(apply(document, &Edit::AddNode { name: NodeName::from(name), id, votes, altname: None })?)
 }
 
-/// The returned note warns of a node that can run services by itself.
-fn remove_node(document: &mut Document, name: &str) -> Result<Option<String>, CcsError> {
+fn remove_node(document: &mut Document, name: &str) -> Result<(), CcsError> {
     if find_node(document, name).is_none() {
         return Err(CcsError::new(format!("Unable to find node {name}")));
     }
-    let starts_alone = load_view(&document.print()).is_some_and(|conf| conf.start_alone_ms().is_some());
-    apply(document, &Edit::RemoveNode { name: NodeName::from(name), from_domains: true })?;
-    Ok(starts_alone.then(|| {
-        format!(
-            "{name} still has its old cluster.conf, and can start the services without fencing when it boots. Keep it \
-             off the network until you have deleted /etc/cluster/cluster.conf there"
-        )
-    }))
+    Ok(apply(document, &Edit::RemoveNode { name: NodeName::from(name), from_domains: true })?)
 }
 
 fn set_altname(document: &mut Document, node: &str, altname: &str, add: bool) -> Result<(), CcsError> {

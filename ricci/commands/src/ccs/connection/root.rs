@@ -23,7 +23,7 @@ pub(in crate::ccs) struct Root {
     pub(in crate::ccs) identity: Identity,
     /// Of the whole cluster.
     pub(in crate::ccs) nodes: Vec<NodeName>,
-    node: NodeName,
+    pub(in crate::ccs) node: NodeName,
     key: Vec<u8>,
 }
 

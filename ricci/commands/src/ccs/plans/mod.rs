@@ -4,6 +4,7 @@ mod applications;
 pub(super) mod backups;
 pub(super) mod commands;
 pub(super) mod databases;
+pub(super) mod delete_node;
 pub(super) mod fence_devices;
 mod managers;
 mod network_work;

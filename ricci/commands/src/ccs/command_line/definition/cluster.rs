@@ -91,9 +91,12 @@ pub(super) const NODES: Topic = Topic {
             .examples(&["ccs --addnode node3 --votes 2"]),
         long_value("rmnode", "NODE", NODE, "remove a node")
             .about(
-                "It also leaves its failover domains. A running cluster refuses this while the node is a member or \
-                 waits to be fenced: first stop the node, fence it, or run fence_ack_manual. It also refuses to \
-                 remove the only instance of a database until you have accepted the loss.",
+                "The services of the node move away, and the node stops and loses its cluster key and its \
+                 cluster.conf. It also leaves its failover domains. A node that does not respond is only removed \
+                 from the configuration, as with -f and --defer, and deletes these files when it reaches the \
+                 cluster. A running cluster refuses to remove a node that waits to be fenced: fence it first, or run \
+                 fence_ack_manual. It also refuses to remove the only instance of a database until you have \
+                 accepted the loss.",
             )
             .examples(&["node2"]),
         long_value("addalt", "NODE", NODE, "add a second address to a node")
