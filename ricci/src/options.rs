@@ -89,6 +89,10 @@ pub struct Options {
     #[arg(long, global = true, env = "RICCI_PACKAGE_UPDATES", value_enum, default_value = "off")]
     pub package_updates: Switch,
 
+    /// Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never.
+    #[arg(long, global = true, value_name = "DAYS", env = "RICCI_PASSWORD_DAYS", default_value_t = 7)]
+    pub password_days: u64,
+
     /// File that contains the boot ID of this node.
     #[arg(
         long,

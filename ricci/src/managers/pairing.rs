@@ -50,7 +50,14 @@ pub(crate) async fn pair(
 
 /// The inner error is the reason why authentication failed.
 async fn prove(app: &App, request: PairRequest) -> Result<Result<(), String>, ApiError> {
+    let days = app.options.password_days;
+    let first_pairing_ms = app.pins.all().iter().map(|pin| pin.paired_at_ms).min();
     match request {
+        // Before PAM, so that an expired password cannot be guessed either.
+        PairRequest::Password { .. } if pam::has_expired(days, first_pairing_ms).await => Ok(Err(format!(
+            "the password of the user ricci has expired after {days} days; on the node, run `passwd ricci` or `ricci \
+             token`"
+        ))),
         PairRequest::Password { password, .. } => Ok(match pam::check(&app.passwords, password).await {
             PasswordResult::Right => Ok(()),
             PasswordResult::Wrong => Err("it is not the password of the user ricci on this node".into()),

@@ -387,3 +387,35 @@ fn movesecrets_changes_nothing_when_a_node_does_not_take_the_secrets() {
     assert!(!err.contains("canary-1") && err.contains("secrets"), "{err}");
     assert_eq!(std::fs::read_to_string(node.conf_path()).unwrap(), before);
 }
+
+/// Runs a shell command at a terminal. Returns whether it succeeded, and what the terminal shows.
+fn at_terminal(user: &User, line: &str, typed: &str) -> (bool, String) {
+    let mut script = Command::new("script");
+    script.args(["-qec", line, "/dev/null"]).env("SHELL", "/bin/sh").env("CCS", env!("CARGO_BIN_EXE_ccs"));
+    script.env("HOME", user.home.path()).env("CLUSTER_CONF", user.home.path().join("cluster.conf"));
+    let mut child = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(typed.as_bytes()).unwrap();
+    let output = child.wait_with_output().unwrap();
+    (output.status.success(), String::from_utf8(output.stdout).unwrap())
+}
+
+#[test]
+fn certificate_of_a_new_node_is_confirmed_at_a_terminal_before_any_credentials_are_sent() {
+    let node = Node::start();
+    let user = User::new();
+    let command = format!("$CCS -h {} --lsfenceopts", host(&node));
+    let typed = format!("exec {command} --token {}", node.token());
+    for line in [&typed, &format!("{command} || exit")] {
+        let (is_done, shown) = at_terminal(&user, line, "no\n");
+        assert!(!is_done && shown.contains(&node.fingerprint) && !shown.contains("password:"), "{shown}");
+    }
+    // The token works only once, so it was not sent before.
+    let (is_done, shown) = at_terminal(&user, &typed, "yes\n");
+    assert!(is_done, "{shown}");
+    let (is_done, shown) = at_terminal(&user, &typed, "");
+    assert!(is_done && !shown.contains("yes/no"), "{shown}");
+
+    let script = format!("{command} --token {} || exit", node.token());
+    let (is_done, shown) = at_terminal(&User::new(), &script, "");
+    assert!(is_done && !shown.contains("yes/no"), "{shown}");
+}

@@ -102,6 +102,21 @@ fn root_of_a_node_needs_no_password_unlike_other_users_and_a_deleted_node() -> a
 }
 
 #[test]
+fn password_of_ricci_expires_after_the_first_pairing() -> anyhow::Result<()> {
+    let cluster = &Cluster::boot(ClusterOptions { token_ms: 10_000, ..ClusterOptions::web(2) })?;
+    cluster.formed()?;
+    let pair = "HOME=$(mktemp -d) ccs -h node1 -p westos --getversion 2>&1";
+    sh(cluster, 1, "echo ricci:westos | chpasswd && chage --lastday 2020-01-01 ricci");
+    (0..2).for_each(|_| drop(sh(cluster, 2, pair)));
+    let backdate = r#"sed -i -E 's/("paired_at_ms": *)[0-9]+/\11600000000000/' /var/lib/ricci/managers.json"#;
+    sh(cluster, 1, &format!("{backdate} && systemctl restart ricci"));
+    shows(cluster, 2, pair, "has expired after 7 days");
+    sh(cluster, 1, "echo ricci:westos | chpasswd");
+    sh(cluster, 2, pair);
+    Ok(())
+}
+
+#[test]
 fn key_of_corosync_is_replaced_as_documented_and_a_cloned_key_is_named() -> anyhow::Result<()> {
     let cluster = &boot(2)?;
     let key = |host| sh(cluster, host, "sha256sum /etc/corosync/authkey");

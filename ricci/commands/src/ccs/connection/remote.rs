@@ -1,5 +1,6 @@
 //! The ricci of one node, for `ccs`. Root on a node of the same cluster logs in. Any other user pairs once, with the
-//! password of the user `ricci` or a one-time token, and pins the node's certificate. Errors say what to do next.
+//! password of the user `ricci` or a one-time token, and pins the node's certificate, which a user at a terminal
+//! confirms first. Errors say what to do next.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::sync::{Arc, OnceLock};
@@ -108,6 +109,10 @@ impl NodeConnection {
             return Ok(Self { session_with: Some(server), ..remote });
         }
         let remote = as_user()?;
+        if known.is_none() && is_interactive(credentials) {
+            let compare = format!("To compare, run on {host}: ricci fingerprint");
+            confirm_certificate(host, &format!("Its certificate has the fingerprint\n{}\n{compare}", server.pairs()))?;
+        }
         if known.is_some() || !remote.is_paired()? {
             remote.pair(credentials)?;
         }
@@ -320,6 +325,23 @@ pub(in crate::ccs) fn address(host: &str) -> String {
         Some(_) if !host.starts_with('[') => format!("[{host}]:{PORT}"),
         _ => format!("{host}:{PORT}"),
     }
+}
+
+/// Whether somebody can answer a question. A script that gives its credentials must not wait for an answer, even if it
+/// was started at a terminal. A command that was typed there leads its own process group; one in a script does not.
+pub(in crate::ccs) fn is_interactive(credentials: &Credentials) -> bool {
+    let is_typed = rustix::process::getpgrp() == rustix::process::getpid();
+    std::io::stdin().is_terminal() && (is_typed || (credentials.password.is_none() && credentials.token.is_none()))
+}
+
+/// Asks whether to trust the certificate of a host, as ssh does.
+pub(in crate::ccs) fn confirm_certificate(host: &str, details: &str) -> Result<(), CcsError> {
+    complain(&format!("The identity of {host} is not known yet. {details}"));
+    let _ = write!(std::io::stderr(), "Trust this certificate (yes/no)? ");
+    if read_line().is_some_and(|answer| ["yes", "y"].contains(&answer.trim().to_lowercase().as_str())) {
+        return Ok(());
+    }
+    Err(CcsError::new(format!("the certificate of {host} was not confirmed, so no password was sent to it")))
 }
 
 /// Reads the password from a terminal without echo, or from a pipe.
