@@ -5,6 +5,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::IpAddr;
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,6 +16,8 @@ use axum::Extension;
 use axum::middleware::AddExtension;
 use axum_server::accept::Accept;
 use backend::proxies::Proxies;
+use model::control_socket::SOCKET_PATH;
+use model::floating_ips;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep};
@@ -44,6 +47,7 @@ impl Default for Limits {
 pub struct ConnectionLimiter {
     limits: Limits,
     proxies: Proxies,
+    refuses_floating_ips: bool,
     taken: Arc<Mutex<SlotCounts>>,
 }
 
@@ -68,7 +72,13 @@ struct SlotGuard {
 impl ConnectionLimiter {
     /// Connections from `proxies` count only towards the total, because a proxy serves many clients.
     pub fn new(limits: Limits, proxies: Proxies) -> Self {
-        Self { limits, proxies, taken: Arc::default() }
+        Self { limits, proxies, refuses_floating_ips: false, taken: Arc::default() }
+    }
+
+    /// A listener on all addresses of a node also gets the floating IP addresses of its services, and refuses those.
+    #[must_use]
+    pub fn listening_on(self, address: IpAddr) -> Self {
+        Self { refuses_floating_ips: address.is_unspecified(), ..self }
     }
 
     fn taken(&self) -> MutexGuard<'_, SlotCounts> {
@@ -134,6 +144,9 @@ impl<S> Accept<TcpStream, S> for ConnectionLimiter {
 
     fn accept(&self, stream: TcpStream, service: S) -> Self::Future {
         let place = stream.peer_addr().and_then(|address| {
+            if self.refuses_floating_ips && is_floating_ip(stream.local_addr()?.ip()) {
+                return Err(io::Error::other("the address belongs to a service"));
+            }
             // Otherwise the second half of a response waits for the browser's delayed ACK (40 ms).
             stream.set_nodelay(true)?;
             self.take(address.ip().to_canonical()).ok_or_else(|| io::Error::other("no place left"))
@@ -143,6 +156,12 @@ impl<S> Accept<TcpStream, S> for ConnectionLimiter {
             (TimeoutStream::new(stream, place, self.limits.idle), service)
         }))
     }
+}
+
+/// The list is in /run, so reading it does not block.
+fn is_floating_ip(address: IpAddr) -> bool {
+    let list = std::fs::read_to_string(floating_ips::path(Path::new(SOCKET_PATH)));
+    list.is_ok_and(|text| floating_ips::lists(&text, address))
 }
 
 /// A connection that times out if an unauthenticated client stops sending or any client stops reading.

@@ -91,7 +91,8 @@ pub async fn answer(
     limits: Limits,
 ) -> anyhow::Result<()> {
     let config = RustlsConfig::from_config(Arc::new(tls::server_config(identity)?));
-    let acceptor = RustlsAcceptor::new(config).acceptor(ConnectionLimiter::new(limits, app.proxies.clone()));
+    let limiter = ConnectionLimiter::new(limits, app.proxies.clone()).listening_on(listener.local_addr()?.ip());
+    let acceptor = RustlsAcceptor::new(config).acceptor(limiter);
     let mut server = axum_server::from_tcp(listener)?.acceptor(acceptor).handle(handle);
     server.http_builder().http1().timer(TokioTimer::new()).header_read_timeout(HEAD_WAIT).max_buf_size(HEAD_MAX_BYTES);
     server.http_builder().http2().timer(TokioTimer::new()).max_header_list_size(HEAD_MAX_BYTES_HTTP2);

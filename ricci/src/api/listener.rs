@@ -12,6 +12,7 @@ use axum::{Extension, Router};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
+use model::floating_ips;
 use rustls::server::ServerConfig;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -186,6 +187,9 @@ async fn converse(
     place: OwnedSemaphorePermit,
     seat: ConnectionSlot,
 ) -> io::Result<()> {
+    if is_floating_ip(&doors.app, stream.local_addr()?.ip()).await {
+        return Err(io::Error::other("it goes to the floating IP address of a service"));
+    }
     stream.set_nodelay(true)?;
     let speaks_legacy = doors.app.options.legacy_protocol == Switch::On;
     if speaks_legacy && refuse_plain_text(&stream).await? {
@@ -202,6 +206,13 @@ async fn converse(
         () = doors.app.pins.revocation(certificate.as_ref()) => Ok(()),
         ended = Box::pin(answer(doors, tls, address, certificate.clone(), (place, seat))) => ended,
     }
+}
+
+/// An address that the administrator has chosen for the listener is always served.
+async fn is_floating_ip(app: &App, local: IpAddr) -> bool {
+    let list = floating_ips::path(&app.options.socket);
+    app.options.listen.ip().is_unspecified()
+        && tokio::fs::read_to_string(list).await.is_ok_and(|text| floating_ips::lists(&text, local))
 }
 
 /// `slots`: those of an unpaired connection.

@@ -12,6 +12,7 @@ pub mod control_socket;
 pub mod detection;
 mod error_chain;
 pub mod feature;
+pub mod floating_ips;
 pub mod ids;
 pub mod placement;
 pub mod rhel6_text;

@@ -38,7 +38,11 @@ pub async fn run(options: Options) -> Result<DaemonExit, StartError> {
         sleep::allow(&root);
     }
     match &ended {
-        Ok(DaemonExit::Done(ExitReason::Left | ExitReason::ConfUnusable { .. })) => admission::leave().await,
+        Ok(DaemonExit::Done(ExitReason::Left | ExitReason::ConfUnusable { .. })) => {
+            // An address can become that of the node.
+            drop(machine::atomic_files::remove(&model::floating_ips::path(&socket)));
+            admission::leave().await;
+        }
         // The socket belongs to a running daemon.
         Ok(_) | Err(StartError::Socket { .. }) => {}
         // The log has the reason, too.

@@ -386,6 +386,8 @@ impl Driver {
             pauses::TokenReport::Times(times) => drop(late.blocking_send(BackgroundResult::CorosyncTimes(times))),
         });
         self.watch_guest_hosts();
+        let floating_ips = model::floating_ips::path(&self.options.socket);
+        self.tasks.spawn(crate::conf::floating_ips::publish(floating_ips, self.alarms.connect().0));
         // If a watchdog is configured, no service may run without it.
         self.arm_watchdog()?;
         if let Err(error) = node::start_refusal::clear(&self.options.socket) {
