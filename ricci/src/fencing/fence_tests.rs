@@ -21,7 +21,7 @@ use model::control_socket::{FenceOperation, Reply, SocketRequest};
 use model::sentence;
 use node::agents::catalogue::mask;
 use node::corosync::conf;
-use node::fencing::{fence_agents, hypervisor, ipmi_password, own_bmc};
+use node::fencing::{fence_agents, hypervisor, ipmi_password, own_bmc, pinned_agent};
 use node::secrets::ResolvedArguments;
 
 use crate::app::App;
@@ -51,13 +51,25 @@ pub(crate) async fn run(app: &App, who: &str, test: &FenceTest) -> Result<FenceT
     let ResolvedArguments { arguments, secrets } = off_loop(move || secrets.resolve(&arguments)).await?;
     let agent = program.clone();
     let given = fence_agents::corrected(&test.agent, &program, &arguments).await;
-    let hidden = off_loop(move || ipmi_password::hide(&agent, &given)).await;
+    let (command, hidden) = off_loop(move || {
+        let mut hidden = ipmi_password::hide(&agent, &given);
+        (pinned_agent::command(&agent, &mut hidden.arguments), hidden)
+    })
+    .await;
+    let command = command.map_err(ApiError::bad_request)?;
+    let words = Vec::from_iter(command.words.iter().map(String::as_str));
     let input = render_arguments(&FenceTest { arguments: hidden.arguments, ..test.clone() })?;
     let environment = Vec::from_iter(hidden.variable.map(|(name, value)| (name, value.into())));
     let Ok(_place) = app.fence_tests.try_acquire() else {
         return Err(ApiError::refused("other fence tests are running on this node; try again later"));
     };
-    let run = Run { program: &program, arguments: &[], environment: &environment, stdin: input.as_bytes(), wait: WAIT };
+    let run = Run {
+        program: &command.program,
+        arguments: &words,
+        environment: &environment,
+        stdin: input.as_bytes(),
+        wait: WAIT,
+    };
     let mut ended = run.end().await?;
     let mut output = mask(&format!("{}{}", ended.stdout, ended.stderr), &arguments, &secrets);
     if test.action == FenceTestAction::Status && ended.code != Some(STATUS_OFF) {
@@ -124,7 +136,12 @@ pub(crate) async fn guests(
     let secrets = app.secrets.clone();
     let arguments = test.arguments.clone();
     let resolved = off_loop(move || secrets.resolve(&arguments)).await?;
-    let found = match hypervisor::guests(&device(&test.agent, resolved.arguments)).await {
+    let device = device(&test.agent, resolved.arguments);
+    if let Some(certificate) = hypervisor::certificate_to_pin(&device).await {
+        let problem = hypervisor::untrusted_certificate(&device).await;
+        return Ok(Json(GuestList { guests: Vec::new(), problem, certificate: Some(certificate) }));
+    }
+    let found = match hypervisor::guests(&device).await {
         Some(found) => found,
         None => match run(&app, &manager.to_string(), &test).await? {
             FenceTestResponse { succeeded: true, output, .. } => {
@@ -142,7 +159,7 @@ pub(crate) async fn guests(
             )),
         },
     };
-    Ok(Json(GuestList { problem: found.as_ref().err().cloned(), guests: found.unwrap_or_default() }))
+    Ok(Json(GuestList { problem: found.as_ref().err().cloned(), guests: found.unwrap_or_default(), certificate: None }))
 }
 
 pub(crate) async fn test_watchdog(

@@ -6,8 +6,9 @@ use backend::app::clusters::setup::check_host_name;
 use backend::app::{App, AppError, FieldError};
 use backend::repo::clusters::Cluster;
 use management::setup::fencing::PowerDevice;
-use management::setup::guests::{GuestList, GuestQuery};
-use management::setup::platforms::{NodePlatform, PlatformRow, PowerAgent, VMWARE, add_defaults};
+use management::setup::guests::{DeviceCertificate, GuestList, GuestQuery};
+use management::setup::platforms::{NodePlatform, PlatformRow, PowerAgent, add_defaults};
+use model::agents::fence_arguments::PIN;
 use model::agents::fence_targets::fence_target;
 use model::agents::metadata::AgentClass;
 use model::conf::edit::Attributes;
@@ -120,6 +121,7 @@ impl PlugForm {
                 lists.extend(nodes.into_iter().map(|(node, _)| (node, list.clone())));
             }
             self.lists = self.nodes.iter().filter_map(|node| lists.remove(node)).collect();
+            self.offer_pin()?;
             self.offer_guests();
         }
         // Guests that were typed need no list; the test queries them.
@@ -149,8 +151,6 @@ impl PlugForm {
         let given = self.login.iter().chain(&self.options).map(|field| (field.name.clone(), value(field)));
         let mut login = Attributes::from_iter(given.filter(|(_, value)| !value.is_empty()));
         add_defaults(&self.agent, &mut login);
-        // This form has no field for it.
-        login.extend((self.has_guests && self.agent == VMWARE).then(|| ("ssl".to_owned(), "1".to_owned())));
         if fields.is_empty() { Ok(login) } else { Err(AppError::Invalid { fields }) }
     }
 
@@ -161,6 +161,21 @@ impl PlugForm {
             addresses.truncate(1);
         }
         PowerDevice::with_plugs(&self.agent, login, &self.nodes, &addresses, &plugs)
+    }
+
+    /// Enters the pin of an untrusted certificate. Sending the form again confirms it.
+    fn offer_pin(&mut self) -> Result<(), AppError> {
+        let certificate = self.lists.iter().find_map(|list| list.certificate.clone());
+        let field = self.login.iter_mut().find(|field| field.name == PIN);
+        let Some((DeviceCertificate { fingerprint, pin }, field)) = certificate.zip(field) else { return Ok(()) };
+        field.value = pin;
+        self.lists.clear();
+        let text = model::sentence!(
+            "The certificate is not trusted yet, so no password was sent. If {fingerprint} is its SHA-256 \
+             fingerprint, continue: the cluster then accepts only this key",
+            fingerprint
+        );
+        Err(AppError::field(field.id(), text))
     }
 
     fn offer_guests(&mut self) {

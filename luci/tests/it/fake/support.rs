@@ -39,10 +39,12 @@ async fn fence_hardware(State(server): State<Server>) -> Json<FenceHardware> {
 
 /// A hypervisor with a self-signed certificate, whose login cannot stop the fourth guest.
 async fn guests(Json(query): Json<GuestQuery>) -> Json<GuestList> {
-    if !query.attributes.contains_key("ssl_insecure") {
+    let pin = format!("sha256//{}=", "k".repeat(43));
+    if query.attributes.get("ssl_pin") != Some(&pin) {
         return Json(GuestList {
             guests: Vec::new(),
             problem: Some(model::sentence!("the certificate is not trusted")),
+            certificate: Some(management::setup::guests::DeviceCertificate { fingerprint: "AB:CD".into(), pin }),
         });
     }
     let guest = |n| Guest {
@@ -51,7 +53,7 @@ async fn guests(Json(query): Json<GuestQuery>) -> Json<GuestList> {
         host: Some("pve1".into()),
         missing_right: (n == 4).then(|| "VM.PowerMgmt".into()),
     };
-    Json(GuestList { guests: (1..=4).map(guest).collect(), problem: None })
+    Json(GuestList { guests: (1..=4).map(guest).collect(), ..GuestList::default() })
 }
 
 async fn times(State(server): State<Server>) -> Json<RunningTimes> {

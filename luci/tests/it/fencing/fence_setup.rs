@@ -87,8 +87,10 @@ async fn guests_are_listed_proposed_by_name_and_need_the_right_to_be_stopped() {
     }
     let mut fields =
         vec![("nodes", "proxmox"), ("a-ip", "pve1"), ("a-username", "fence@pve"), ("a-password", "sesame")];
-    assert!(stage.browser.submit(FORM, FORM, &fields).await.text().contains("certificate is not trusted"));
-    fields.push(("a-ssl_insecure", "1"));
+    let pin = format!("sha256//{}=", "k".repeat(43));
+    let asked = stage.browser.submit(FORM, FORM, &fields).await;
+    assert!(asked.text().contains("If AB:CD is its SHA-256") && asked.body.contains(&pin), "{}", asked.body);
+    fields.push(("a-ssl_pin", pin.as_str()));
     let listed = stage.browser.submit(FORM, FORM, &fields).await;
     assert!(
         listed.text().contains("104 (node4, pve1)") && listed.body.contains("value=\"102\" selected"),
@@ -103,6 +105,7 @@ async fn guests_are_listed_proposed_by_name_and_need_the_right_to_be_stopped() {
     let conf = model::conf::load_view(&stage.conf("node1")).expect("valid");
     let device = &conf.nodes[2].methods[0].devices[0];
     assert_eq!(["ip", "plug", "pve_node_auto"].map(|it| device.argument(it)), ["pve1", "103", "1"].map(Some));
+    assert_eq!((device.pin(), device.argument("ssl_insecure")), (Some(pin.as_str()), None));
 }
 
 #[tokio::test]

@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::device_addresses::FenceAddresses;
 use super::ipmi_password::{self, AgentInput};
+use super::pinned_agent;
 use super::refused_logins::{self, Login, RefusedLogins};
 use crate::output::excerpt::telling;
 use crate::output::masking::mask;
@@ -137,7 +138,7 @@ impl FenceAgents {
     /// Starts the agent of the first device, because fencing is about to begin. If its input ends without arguments,
     /// the agent has no address and no plug, and fails without any effect.
     pub fn start_early(&self, devices: &[FenceInstance]) {
-        let device = devices.first().filter(|device| switches_power(&device.agent));
+        let device = devices.first().filter(|device| switches_power(&device.agent) && device.pin().is_none());
         let Some(path) = device.and_then(|device| self.find(&device.agent)).filter(|path| reads_quotes(path)) else {
             return;
         };
@@ -241,16 +242,21 @@ impl FenceAgents {
         if let Some(output) = self.refused.paused(&login, Instant::now()).filter(|_| self.pauses_logins) {
             return told(Some(1), output, Duration::ZERO);
         }
-        let AgentInput { arguments: passed, variable } =
+        let AgentInput { arguments: mut passed, variable } =
             ipmi_password::hide(&path, &corrected(&device.agent, &path, &arguments).await);
+        let command = match pinned_agent::command(&path, &mut passed) {
+            Ok(command) => command,
+            Err(why) => return told(None, why, Duration::ZERO),
+        };
         let Some(stdin) = render_stdin(&passed, reads_quotes(&path)) else {
             return told(None, "an argument contains a line break".to_owned(), Duration::ZERO);
         };
         // The library counts a `delay` from the start of the agent.
         let may_be_early = action == FenceAction::Fence && arguments.iter().all(|(name, _)| name != "delay");
         let stop = abort.child_token();
-        let mut run =
-            std::pin::pin!(self.run_agent(program(path.clone(), stdin, variable), may_be_early, stop.clone()));
+        let words = command.words.into_iter().map(Into::into).collect();
+        let agent = Program { arguments: words, ..program(command.program, stdin, variable) };
+        let mut run = std::pin::pin!(self.run_agent(agent, may_be_early, stop.clone()));
         let (ended, limit) = tokio::select! {
             ended = &mut run => (ended, None),
             limit = self.time_is_over(path.clone(), &arguments) => {

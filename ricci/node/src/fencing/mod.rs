@@ -7,6 +7,7 @@ pub mod hypervisor;
 pub mod ipmi_password;
 pub mod machines;
 pub mod own_bmc;
+pub mod pinned_agent;
 mod refused_logins;
 pub mod sbd;
 pub mod silent_devices;

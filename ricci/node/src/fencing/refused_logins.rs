@@ -91,7 +91,7 @@ pub(super) async fn responds(agent: &str, arguments: &[(String, String)], defaul
     // As in the library of fence-agents, these switches replace the ports of telnet and HTTP.
     let by_switch = match by_default {
         None | Some(23 | 80) if has(&["ssh"]) => Some(22),
-        None | Some(23 | 80) if has(&["ssl", "ssl_secure", "ssl_insecure"]) => Some(443),
+        None | Some(23 | 80) if has(&["ssl", "ssl_secure", "ssl_insecure", "ssl_pin"]) => Some(443),
         _ => None,
     };
     let Some(port) = port.or(by_switch).or(by_default) else { return false };

@@ -4,6 +4,7 @@
 //! `checks` tests corosync and looks for other cluster managers, `disks` tests the folders that the node will need,
 //! `links` finds dead cluster links, `planned_work` shows servers that a restart or an upgrade interrupts,
 //! `balancers` finds load balancers without a real server, `drop_ins` shows units whose drop-ins are incomplete,
+//! `fence_logins` shows fence devices that expose their password,
 //! `duplicates` finds resources of other nodes, `evacuation` moves services away from a node that is about to fail,
 //! and `exchange` carries the alarms between members. They do not pass through the engine.
 
@@ -14,6 +15,7 @@ mod drop_ins;
 mod duplicates;
 mod evacuation;
 mod exchange;
+mod fence_logins;
 mod links;
 mod planned_work;
 pub(crate) mod upkeep;
@@ -51,6 +53,7 @@ pub(super) enum AlarmSource {
     DropIns,
     Duplicates,
     Folders,
+    FenceLogins,
     FenceSwitches,
     Leaving,
     Links,
@@ -124,6 +127,7 @@ impl Alarms {
         let context = &self.context;
         self.tasks.spawn(checks::run(context.clone(), local, options.paths.clone(), self.conf.subscribe()));
         self.tasks.spawn(balancers::run(context.clone(), self.conf.subscribe()));
+        self.tasks.spawn(fence_logins::run(context.clone(), local, self.conf.subscribe()));
         self.tasks.spawn(disks::run(context.clone(), options.paths.clone()));
         self.tasks.spawn(exchange::run(self.sent.subscribe(), context.reports.clone()));
         self.tasks.spawn(planned_work::run(context.clone(), servers.down.subscribe()));

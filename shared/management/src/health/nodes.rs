@@ -265,6 +265,7 @@ fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
     // The key of a risk is typed, and must not cover another cause.
     let subject = match alarm.service.as_ref().filter(|_| kind.can_be_accepted()) {
         Some(service) => format!("{:.8}/{service}", model::conf::digest(&alarm.cause.text()).0),
+        None if kind.can_be_accepted() => format!("{:.8}/{node}", model::conf::digest(&alarm.cause.text()).0),
         None => format!("{node}/{}", alarm.cause),
     };
     let problem = Problem::new(kind, &subject, alarm.cause.clone()).consequence(consequences::of_alarm(node, alarm));

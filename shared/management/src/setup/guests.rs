@@ -21,6 +21,18 @@ pub struct GuestList {
     pub guests: Vec<Guest>,
     /// Why there is no list.
     pub problem: Option<Sentence>,
+    /// The certificate of the hypervisor, if the node does not trust it and it can be pinned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<DeviceCertificate>,
+}
+
+/// The certificate that a fence device presents.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DeviceCertificate {
+    /// SHA-256, as the device and browsers show it.
+    pub fingerprint: String,
+    /// The value for `ssl_pin`. It stays valid if the certificate is renewed with the same key.
+    pub pin: String,
 }
 
 /// A virtual machine.

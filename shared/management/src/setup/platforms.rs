@@ -1,15 +1,13 @@
 //! What the nodes are, and which fencing suits them. One table for luci's form and `ccs --setup`.
 
 use model::agents::fence_arguments::PROXMOX;
+pub use model::agents::fence_arguments::VMWARE;
 use model::agents::fence_targets::{FenceTarget, fence_target, needs_address, switches_power};
 use model::agents::metadata::AgentSchema;
 use model::conf::edit::Attributes;
 
 use crate::wire::api::FenceHardware;
 pub use crate::wire::api::NodePlatform;
-
-/// The agent for guests of VMware.
-pub const VMWARE: &str = "fence_vmware_rest";
 
 /// The fencing of a platform.
 #[derive(Debug)]
@@ -98,7 +96,7 @@ pub fn add_defaults(agent: &str, attributes: &mut Attributes) {
         "fence_ipmilan" => ("lanplus", &[]),
         PROXMOX => ("pve_node_auto", &["pve_node"]),
         // The agent would send the password without TLS.
-        VMWARE => ("ssl", &["ipport"]),
+        VMWARE | "fence_vmware_soap" | "fence_vmware_vcloud" => ("ssl", &[]),
         _ => return,
     };
     if !unless.iter().any(|other| attributes.contains_key(*other)) {

@@ -8,6 +8,17 @@ use crate::conf::cluster::watchdog::parse_switch;
 /// The agent for guests of Proxmox VE.
 pub const PROXMOX: &str = "fence_pve";
 
+/// The agent for guests of VMware.
+pub const VMWARE: &str = "fence_vmware_rest";
+
+/// Our own argument: the digest of the only public key that the device may have, as `curl --pinnedpubkey` takes it.
+pub const PIN: &str = "ssl_pin";
+
+/// Whether the agent connects with pycurl, on which the cluster can enforce a [`PIN`].
+pub fn takes_pin(agent: &str) -> bool {
+    matches!(agent, PROXMOX | VMWARE)
+}
+
 /// The switches among the known arguments that no agent turns on by default, except for fence_zvmip.
 const SWITCHES: &str = "
     aptpl baremetalsolution crashdump disable_http_filter disable_ssl earlyexit force graceful help inet4_only

@@ -43,9 +43,9 @@ const ARGUMENTS: &str = "
     runonwarn sbd_path secret_key separator serial_device serial_params serial_port serviceaccount session_url
     sg_persist_path sg_turs_path shell_timeout skip_os_shutdown skip_race_check snmp_auth_prot snmp_priv_passwd
     snmp_priv_passwd_script snmp_priv_prot snmp_sec_level snmp_version snmpget_path snmpset_path snmpwalk_path ssh
-    ssh_options ssh_path ssl ssl_client_certificate_file ssl_insecure ssl_secure stackdriver_logging status_file
-    stonith_status_sleep store_path suborg subscriptionId sudo_path suppress_errors switch systems_uri target
-    telnet_path tenantId tenant_name timeout tls1.0 tlscacert tlscert tlskey token token_file type unix_socket usage
+    ssh_options ssh_path ssl ssl_client_certificate_file ssl_insecure ssl_pin ssl_secure stackdriver_logging
+    status_file stonith_status_sleep store_path suborg subscriptionId sudo_path suppress_errors switch systems_uri
+    target telnet_path tenantId tenant_name timeout tls1.0 tlscacert tlscert tlskey token token_file type unix_socket usage
     use_cookies use_sudo use_uuid user_domain user_domain_name username uuid vboxmanage_path verbose verbose_level
     version vgs_path vmtype vmware_datacenter vmware_type vsock warntimeout zone
 ";

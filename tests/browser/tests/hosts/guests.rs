@@ -46,7 +46,6 @@ async fn guests_are_chosen_from_a_list_with_one_entry_of_the_password() -> Resul
         window.go(&test("list-guests")).await?;
         window.wait_text("is not trusted").await?;
         window.pictures("guests-untrusted").await?;
-        window.choose("#a-ssl_insecure", "1").await?;
         window.go_well("[data-test=fence-setup] button.primary").await?;
         window.pictures("guests-listed").await?;
 

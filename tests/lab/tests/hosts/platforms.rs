@@ -156,7 +156,7 @@ fn result_of_fence_check_is_in_the_status_at_once() {
 fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
     let (fresh, login) = guests(2);
     let setup = |options: &str| fresh.setup(&format!("agent=fence_pve {login} {options}"));
-    fresh.refuses(1, &setup("plug=101,102 pve_node_auto=1 ssl_insecure=0"), "set ssl_insecure=1");
+    fresh.refuses(1, &setup("plug=101,102 pve_node_auto=1 ssl_insecure=0"), "with ssl_pin=sha256//");
     fresh.refuses(1, &setup("ssl_insecure=1").replace(PASSWORD, "wrong"), "rejected the login");
     fresh.refuses(1, &setup("ssl_insecure=1"), "by their names: plug=101,102");
     fresh.refuses(1, &setup("ssl_insecure=1 plug=101,109"), "101 (node1, host1), 102 (node2, host2)");
@@ -205,14 +205,37 @@ fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
 fn vmware_is_set_up_and_survives_a_power_cut() {
     let (fresh, login) = guests(2);
     let setup = |options: &str| fresh.setup(&format!("agent=fence_vmware_rest {login} {options}"));
-    fresh.refuses(1, &setup(""), "set ssl_insecure=1");
-    fresh.refuses(1, &setup("ssl_insecure=1"), "node1 (esx1), node2 (esx2)");
-    let said = fresh.sh(1, &setup("ssl_insecure=1 plug=node1,node2"));
+    fresh.refuses(1, &setup(""), "node1 (esx1), node2 (esx2)");
+    let said = fresh.sh(1, &setup("ipport=443 plug=node1,node2"));
     assert!(said.contains("--settotem token=15000") && said.contains("after about 16 s instead of 3 s"), "{said}");
     fresh.add_web();
     fresh.shows(2, "clustat --survival", "If the host of node1 fails, web stays down");
     fresh.lab.power_off(1).unwrap();
     fresh.wait_served(|host| host == 2);
+}
+
+#[test]
+fn hypervisor_with_another_key_gets_no_password_and_an_unverified_one_is_a_problem() {
+    let (fresh, login) = guests(2);
+    let setup = fresh.setup(&format!("agent=fence_pve {login} plug=101,102"));
+    fresh.sh(1, &setup);
+    fresh.sh(1, "fence_node -S node2 && ! grep insecure /etc/cluster/cluster.conf");
+
+    let mock = "$(systemctl show -P ExecStart mock | sed 's/.*argv..=//; s/ ;.*//')";
+    on_hypervisor(&fresh, &format!("m={mock}; systemctl stop mock && {CERTIFICATE} && systemd-run -d -u other $m"));
+    fresh.shows(3, "ss -ltn", ":8006");
+    fresh.sh(1, "! fence_node -S node2");
+    fresh.refuses(1, &setup, "is not trusted");
+    fresh.refuses(1, "ccs -h node1 --runfencetest node2", "with ssl_pin=sha256//");
+    assert!(!on_hypervisor(&fresh, "journalctl -u other").contains("access/ticket"));
+
+    fresh.sh(1, "ccs --setfencedev power ssl_pin= ssl_insecure=1");
+    let fingerprint = on_hypervisor(&fresh, "openssl x509 -in cert.pem -noout -fingerprint -sha256 | cut -d= -f2");
+    fresh.shows(2, "clustat --problems", fingerprint.trim());
+    fresh.sh(2, "command=$(clustat --problems | grep -o 'ccs --setfencedev power ssl_pin=[^ ]*=') && $command");
+    fresh.shows(2, "clustat --problems | grep -q 'without verifying' || echo solved", "solved");
+    fresh.sh(1, "fence_node -S node2");
+    assert!(on_hypervisor(&fresh, "journalctl -u other").contains("access/ticket"));
 }
 
 #[test]

@@ -75,7 +75,7 @@ impl App {
             }
         }
         let problem = model::sentence!("{agent} cannot list the guests: {said}", agent = query.agent, said);
-        Ok(GuestList { guests: Vec::new(), problem: Some(problem) })
+        Ok(GuestList { problem: Some(problem), ..GuestList::default() })
     }
 
     /// Leaves out the nodes that do not respond.

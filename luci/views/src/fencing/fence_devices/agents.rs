@@ -83,6 +83,7 @@ pub(super) const FENCE_FIELDS: &[FieldDefinition] = &[
     ("identity_file", "Path to SSH identity file", "", "", Widget::Text),
     ("ssl", "Use SSL", "", "", Widget::Switch),
     ("ssl_insecure", "Skip certificate verification", "", "", Widget::Switch),
+    ("ssl_pin", "Pinned public key", "", "", Widget::Text),
 ];
 
 /// A fence agent with built-in labels.

@@ -48,10 +48,11 @@ pub fn hypervisor_fields(platform: NodePlatform) -> [Vec<Field>; 2] {
     let user = ("login", "username", true);
     let login = match platform {
         NodePlatform::Libvirt => vec![user, ("passwd", "password", false), ("identity_file", "identity_file", false)],
-        _ => vec![("ipaddr", "ip", true), user, ("passwd", "password", true), ("ssl_insecure", "ssl_insecure", false)],
+        _ => vec![("ipaddr", "ip", true), user, ("passwd", "password", true), ("ssl_pin", "ssl_pin", false)],
     };
-    let options = ["ipport", "login_timeout", "shell_timeout", "power_timeout"].map(|name| named((name, name, false)));
-    [login.into_iter().map(named).collect(), options.into()]
+    let of_tls = (platform != NodePlatform::Libvirt).then_some("ssl_insecure");
+    let options = ["ipport", "login_timeout", "shell_timeout", "power_timeout"].into_iter().chain(of_tls);
+    [login.into_iter().map(named).collect(), options.map(|name| named((name, name, false))).collect()]
 }
 
 /// The same for any agent, from its metadata. Each node has its own fields for the address and the plug.

@@ -2,12 +2,50 @@
 
 use management::setup::fencing::PowerDevice;
 use management::setup::guests::{Guest, GuestList, GuestQuery};
+use model::agents::fence_arguments::{PIN, takes_pin};
 use model::agents::fence_targets::switches_guests;
+use model::conf::types::Conf;
 use model::ids::NodeName;
 use procedures::fence_tests::unsaved::swapped_guest;
 
-use crate::ccs::connection::remote::NodeConnection;
+use crate::ccs::command_line::options::Options;
+use crate::ccs::connection::remote::{NodeConnection, confirm_certificate, is_interactive};
 use crate::ccs::fault::CcsError;
+use crate::terminal::console::complain;
+
+/// Pins the certificate of each hypervisor that the nodes do not trust, unless the options decide that. A device of
+/// `present` keeps its pin.
+pub(super) fn pin_certificates(
+    options: &Options,
+    host: &NodeConnection,
+    devices: &mut [PowerDevice],
+    present: &Conf,
+) -> Result<(), CcsError> {
+    let is_decided =
+        |device: &PowerDevice| [PIN, "ssl_insecure", "ssl_secure"].iter().any(|it| device.attributes.contains_key(*it));
+    for device in devices.iter_mut().filter(|device| takes_pin(&device.agent) && !is_decided(device)) {
+        let address = device.attributes.get("ip").cloned().unwrap_or_default();
+        let mut known = present.nodes.iter().flat_map(|node| &node.methods).flat_map(|method| &method.devices);
+        let known = known.find(|it| it.device == device.name && it.argument("ip") == Some(&address));
+        let pin = if let Some(pin) = known.and_then(|known| known.pin()) {
+            pin.to_owned()
+        } else {
+            let query = GuestQuery { agent: device.agent.clone(), attributes: device.attributes.clone() };
+            let Some(certificate) = host.call(calls::FENCE_GUESTS, &query).ok().and_then(|it| it.certificate) else {
+                continue;
+            };
+            let details = format!("Its certificate has the SHA-256 fingerprint\n{}", certificate.fingerprint);
+            if is_interactive(&options.credentials()) {
+                confirm_certificate(&address, &details)?;
+            } else {
+                complain(&format!("ccs: note: the cluster will accept only the present key of {address}. {details}"));
+            }
+            certificate.pin
+        };
+        device.attributes.insert(PIN.to_owned(), pin);
+    }
+    Ok(())
+}
 
 pub(super) struct Guests<'a>(Vec<(&'a PowerDevice, GuestList)>);
 

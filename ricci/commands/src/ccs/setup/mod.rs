@@ -49,7 +49,7 @@ pub(super) fn run(options: &Options) -> Result<String, CcsError> {
             .iter_mut()
             .for_each(|device| drop(device.attributes.insert("password".into(), password.clone())));
     }
-    let review = Review::of(options, &wanted)?;
+    let review = Review::of(options, &mut wanted)?;
     let changes = review.changes(&wanted);
     print(if changes.is_empty() { "No change.\n" } else { &changes });
     review.warning.iter().for_each(warn);

@@ -15,7 +15,7 @@ use procedures::clusters::join::CreateCluster;
 use procedures::{Failure, check_edits};
 
 use super::choices::Machines;
-use super::guests::Guests;
+use super::guests::{Guests, pin_certificates};
 use super::input::ClusterSpec;
 use crate::ccs::command_line::options::Options;
 use crate::ccs::conf::declared::keep_references;
@@ -41,7 +41,7 @@ pub(super) struct Review {
 }
 
 impl Review {
-    pub(super) fn of(options: &Options, wanted: &ClusterSpec) -> Result<Self, CcsError> {
+    pub(super) fn of(options: &Options, wanted: &mut ClusterSpec) -> Result<Self, CcsError> {
         // Names are checked before anything is sent to them.
         let mut empty = new_document(&wanted.name, &wanted.nodes)?;
         if wanted.without_fencing {
@@ -61,6 +61,7 @@ impl Review {
         let text = present.as_deref().unwrap_or(&empty);
         let conf = checked(text, &[])?;
         refuse(conflicts(wanted, &conf))?;
+        pin_certificates(options, &nodes.host, &mut wanted.devices, &conf)?;
         let witness = new_witness(wanted, &conf)?;
         let witness_edit = witness.as_deref().and_then(|host| witness::edit(&conf, Some(host)));
         let document = Document::parse(text).0;

@@ -7,29 +7,35 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use management::setup::guests::Guest;
+use management::setup::guests::{DeviceCertificate, Guest};
 use management::setup::platforms::VMWARE;
-use model::agents::fence_arguments::PROXMOX;
+use model::agents::fence_arguments::{PROXMOX, takes_pin};
 use model::conf::types::FenceInstance;
 use model::sentence;
 use model::sentence::Sentence;
 use rustls::pki_types::ServerName;
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::{REFUSAL, endpoint, host_of, is_on, uses_tls};
 use crate::client_checks::{http, tls};
+use crate::fingerprint::Fingerprint;
 
 const REQUEST_LIMIT: Duration = Duration::from_secs(8);
 const LIST_LIMIT: Duration = Duration::from_secs(50);
 const ANSWER_BYTES_MAX: u64 = 8 << 20;
+/// As rustls words it.
+const UNTRUSTED: &str = "invalid peer certificate";
 const POWER_RIGHT: &str = "VM.PowerMgmt";
 
 struct Api {
     tls: TlsConnector,
+    pin: Option<String>,
     host: String,
     port: u16,
     address: String,
@@ -69,12 +75,42 @@ async fn read(device: &FenceInstance, failures: &mut Vec<Sentence>) -> Option<Re
 /// The advice for a device whose certificate this node does not trust. No login is sent.
 pub async fn untrusted_certificate(device: &FenceInstance) -> Option<Sentence> {
     let api = Api::of(device).await?;
-    let error = api.connect().await.err()?;
-    is_of_certificate(&error).then(|| api.failure(&error))
+    let error = api.connect().await.err().filter(is_of_certificate)?;
+    let Some(DeviceCertificate { fingerprint, pin }) = certificate(device).await else {
+        return Some(api.failure(&error));
+    };
+    Some(sentence!(
+        "the certificate of {address} is not trusted. If {fingerprint} is its SHA-256 fingerprint, pin it in the \
+         fence device with ssl_pin={pin}",
+        address = api.address,
+        fingerprint,
+        pin
+    ))
+}
+
+/// The certificate of a device that this node does not trust, if its agent takes a pin.
+pub async fn certificate_to_pin(device: &FenceInstance) -> Option<DeviceCertificate> {
+    let api = Api::of(Some(device).filter(|device| takes_pin(&device.agent))?).await?;
+    api.connect().await.err().filter(is_of_certificate)?;
+    certificate(device).await
+}
+
+/// The certificate that a device presents now, if its agent takes a pin. No login is sent.
+pub async fn certificate(device: &FenceInstance) -> Option<DeviceCertificate> {
+    let api = Api::of(Some(device).filter(|device| takes_pin(&device.agent))?).await?;
+    let api = Api { tls: TlsConnector::from(Arc::new(tls::unverified().ok()?)), pin: None, ..api };
+    presented(&api.connect().await.ok()?)
+}
+
+fn presented(stream: &TlsStream<TcpStream>) -> Option<DeviceCertificate> {
+    let der = stream.get_ref().1.peer_certificates()?.first()?;
+    let (_, parsed) = X509Certificate::from_der(der).ok()?;
+    let pin = format!("sha256//{}", BASE64_STANDARD.encode(Sha256::digest(parsed.public_key().raw)));
+    Some(DeviceCertificate { fingerprint: Fingerprint::of(der).pairs(), pin })
 }
 
 fn is_of_certificate(error: &impl Display) -> bool {
-    error.to_string().contains("invalid peer certificate")
+    error.to_string().contains(UNTRUSTED)
 }
 
 /// For a path, a query or a form.
@@ -98,18 +134,23 @@ impl Api {
     async fn of(device: &FenceInstance) -> Option<Self> {
         let (host, port) = endpoint(device).filter(|_| uses_tls(device))?;
         let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-        let config = if is_on(device, "ssl_insecure") {
+        let pin = device.pin().map(str::to_owned);
+        let config = if pin.is_some() || is_on(device, "ssl_insecure") {
             tls::unverified()
         } else {
             machine::atomic_files::off_loop(tls::verified).await
         };
-        Some(Self { tls: TlsConnector::from(Arc::new(config.ok()?)), host: host.to_owned(), port, address })
+        Some(Self { tls: TlsConnector::from(Arc::new(config.ok()?)), pin, host: host.to_owned(), port, address })
     }
 
     async fn connect(&self) -> io::Result<TlsStream<TcpStream>> {
         let name = ServerName::try_from(self.host.clone()).map_err(io::Error::other)?;
         let stream = timeout(REQUEST_LIMIT, TcpStream::connect((self.host.as_str(), self.port))).await??;
-        timeout(REQUEST_LIMIT, self.tls.connect(name, stream)).await?
+        let stream = timeout(REQUEST_LIMIT, self.tls.connect(name, stream)).await??;
+        if self.pin.is_some() && presented(&stream).map(|certificate| certificate.pin) != self.pin {
+            return Err(io::Error::other(UNTRUSTED));
+        }
+        Ok(stream)
     }
 
     fn failure(&self, error: &impl Display) -> Sentence {

@@ -7,17 +7,18 @@ use model::agents::fence_arguments::PROXMOX;
 use model::conf::cluster::watchdog::parse_switch;
 use model::conf::types::FenceInstance;
 
-pub use self::inventory::{guests, may_have_live_host, untrusted_certificate};
+pub use self::inventory::{certificate, certificate_to_pin, guests, may_have_live_host, untrusted_certificate};
 
 /// In the message about a host that runs while its API is stopped.
 pub const REFUSAL: &str = "connection refused";
 
-fn is_on(device: &FenceInstance, switch: &str) -> bool {
+pub fn is_on(device: &FenceInstance, switch: &str) -> bool {
     device.argument(switch).and_then(parse_switch) == Some(true)
 }
 
 pub fn uses_tls(device: &FenceInstance) -> bool {
     matches!(device.agent.as_str(), PROXMOX | "fence_redfish")
+        || device.pin().is_some()
         || ["ssl", "ssl_secure", "ssl_insecure"].iter().any(|switch| is_on(device, switch))
 }
 

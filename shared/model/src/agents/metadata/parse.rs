@@ -6,6 +6,7 @@ use super::check::value_fault;
 use super::{
     AgentAction, AgentClass, AgentSchema, Alias, MetadataError, Parameter, ParameterScope, ParameterType, Remark, Texts,
 };
+use crate::agents::fence_arguments;
 use crate::conf::secrets::masking::is_secret;
 use crate::conf::{Document, ElementId};
 
@@ -42,6 +43,24 @@ pub fn parse(class: AgentClass, output: &str) -> Result<AgentSchema, MetadataErr
     Reader { class, document: &document, remarks: Vec::new() }.read(root)
 }
 
+/// The cluster handles it for the agent.
+fn pin_parameter() -> Parameter {
+    Parameter {
+        name: fence_arguments::PIN.to_owned(),
+        kind: ParameterType::String,
+        default: None,
+        required: false,
+        unique_group: None,
+        secret: false,
+        reloadable: false,
+        deprecated: false,
+        replaced_by: None,
+        given: ParameterScope::Once,
+        short: Texts::from([("en".to_owned(), "Accept only this public key of the device (sha256//...)".to_owned())]),
+        long: Texts::new(),
+    }
+}
+
 fn said(output: &str) -> String {
     output.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(SAID_MAX_CHARS).collect()
 }
@@ -72,6 +91,9 @@ impl Reader<'_> {
         for parameter in parameters.iter_mut().filter(|one| DONE_WITHOUT.contains(&(name.as_str(), one.name.as_str())))
         {
             parameter.required = false;
+        }
+        if fence_arguments::takes_pin(&name) {
+            parameters.push(pin_parameter());
         }
         let version = self.attribute(root, "version");
         let Self { class, remarks, .. } = self;

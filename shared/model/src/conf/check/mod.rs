@@ -5,6 +5,7 @@
 
 mod cluster;
 mod connectivity;
+mod fence_logins;
 mod fence_methods;
 mod fencing;
 mod logging;
@@ -15,6 +16,7 @@ pub mod services;
 mod spelling;
 mod watchdog;
 
+pub use fence_logins::check_new_fence_logins;
 pub(super) use services::databases::check_restores;
 pub use services::mounts::hides_system_folder;
 
@@ -104,6 +106,7 @@ pub fn check_successor(old: &Conf, new: &LoadedConf) -> Vec<Finding> {
     }
     findings.extend(check_new_tags(Some(old), new));
     findings.extend(check_restores(old, new));
+    findings.extend(check_new_fence_logins(Some(old), new));
     findings
 }
 
