@@ -6,6 +6,7 @@ use backend::repo::clusters::Cluster;
 use model::agents::mapping;
 use model::agents::metadata::{AgentClass, in_language};
 use model::conf::edit::{AttributeChanges, Attributes};
+use model::conf::secrets::masking::without_passwords;
 use model::conf::services::ldirectord::{self, VirtualService};
 use model::ids::ServiceName;
 use model::sentence;
@@ -130,7 +131,11 @@ pub(super) async fn page(
     } else if shell.administrator() {
         Box::pin(proposals(app, &known.cluster, &[kind.as_str()])).await?.fill(kind, &mut form);
     }
-    let file: Vec<_> = form.fields.extract_if(.., |field| kind == "lvs" && field.name == "config").collect();
+    let mut file: Vec<_> = form.fields.extract_if(.., |field| kind == "lvs" && field.name == "config").collect();
+    // An administrator edits the text, and can become root on the nodes anyway.
+    for field in file.iter_mut().filter(|_| !shell.administrator()) {
+        field.value = without_passwords(&field.name, &field.value).into_owned();
+    }
     let missing_on = match &agent {
         Some(agent) => {
             app.agent_choices(&known.cluster, AgentClass::Resource).await?.into_iter().find(|one| one.name == *agent)

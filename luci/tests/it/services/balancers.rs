@@ -135,3 +135,27 @@ async fn load_balancer_is_created_and_changed_without_its_file() {
     assert!(conf.contains("192.0.2.12:80 masq 4") && conf.contains("192.0.2.13:80 masq"), "{conf}");
     assert!(!conf.contains("192.0.2.11"), "{conf}");
 }
+
+#[tokio::test]
+async fn viewer_cannot_read_the_passwords_of_checks() {
+    let mut stage = with_balancer().await;
+    let own = format!("{SERVICE}/resources/0");
+    for password in ["canary-1", "canary-2"] {
+        let config = format!("{CONFIG}    service=mysql\n    login=\"lvs-user\"\n    passwd = \"{password}\"\n");
+        stage.done(&own, &own, &[("a-name", "www"), ("a-config", config.as_str())]).await;
+        stage.apply().await;
+    }
+    assert!(stage.conf("node1").contains("canary-2"));
+    let latest = model::conf::load_view(&stage.conf("node1")).expect("valid").version.0;
+    let mut viewer = stage.luci.login("vera", Role::Viewer).await;
+    let token = token(&stage, Role::Viewer).await;
+    let pages = [own.clone(), "/clusters?q=lvs-user".to_owned()].into_iter();
+    for page in pages.chain([latest - 1, latest].map(|it| format!("/clusters/alpha/configure/versions/{it}"))) {
+        let body = viewer.get(&page).await.body;
+        assert!(body.contains("lvs-user") && !body.contains("canary"), "{page}: {body}");
+    }
+    for path in ["services/service:web/resources", "config"] {
+        let body = stage.browser.get_with_token(&format!("/api/v1/clusters/alpha/{path}"), &token).await.body;
+        assert!(body.contains("lvs-user") && !body.contains("canary"), "{path}: {body}");
+    }
+}

@@ -2,7 +2,7 @@
 //! settings. Pure functions. Secrets are never searched.
 
 use backend::repo::nodes::Node;
-use model::conf::secrets::masking::is_secret;
+use model::conf::secrets::masking::{is_secret, without_passwords};
 use model::conf::types::{Conf, Resource};
 
 /// A search on the list of clusters; empty for all clusters.
@@ -94,7 +94,8 @@ impl ClusterFilter {
     }
 
     fn in_settings<'a>(&self, settings: impl Iterator<Item = (&'a String, &'a String)>) -> Option<String> {
-        let mut open = settings.filter(|(name, _)| !is_secret(name));
+        let open = settings.filter(|(name, _)| !is_secret(name));
+        let mut open = open.map(|(name, value)| (name, without_passwords(name, value)));
         open.find(|(_, value)| self.is_in(value)).map(|(name, value)| format!("{name} {value}"))
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use model::conf::secrets::masking;
-pub use model::conf::secrets::masking::{MASK, holds_secret, is_secret, is_secret_setting};
+pub use model::conf::secrets::masking::{MASK, holds_secret, is_secret, is_secret_setting, without_passwords};
 use model::sentence;
 use model::sentence::Sentence;
 

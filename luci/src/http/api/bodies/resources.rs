@@ -3,7 +3,7 @@
 use backend::app::{App, AppError};
 use backend::repo::clusters::Cluster;
 use backend::repo::configuration::versions::StoredConf;
-use management::formats::secret_marks::{MASK, holds_secret};
+use management::formats::secret_marks::{MASK, holds_secret, without_passwords};
 use model::conf::LoadedConf;
 use model::conf::edit::Attributes;
 use model::conf::secrets::sealed;
@@ -22,7 +22,7 @@ pub(in crate::http::api) fn mask_secrets(attributes: &Attributes) -> Attributes 
     let is_secret = |name: &str| holds_secret(name, |other| attributes.get(other).map(String::as_str));
     let shown = |(name, value): (&String, &String)| match is_secret(name) && sealed::referred(value).is_none() {
         true => (name.clone(), MASK.to_owned()),
-        false => (name.clone(), value.clone()),
+        false => (name.clone(), without_passwords(name, value).into_owned()),
     };
     attributes.iter().map(shown).collect()
 }

@@ -78,7 +78,9 @@ impl Steps<'_> {
         let pairs = attributes.iter().map(|(name, value)| match value.as_str() {
             "" => format!("{name}="),
             // A value can contain a secret of its own: `--password="…"`.
-            value => format!("{name}={}", masking::mask_text(masking::shown(name, value))),
+            value => {
+                format!("{name}={}", masking::mask_text(&masking::without_passwords(name, masking::shown(name, value))))
+            }
         });
         self.steps.push(words.iter().map(|word| (*word).to_owned()).chain(pairs).collect());
     }

@@ -154,15 +154,25 @@ impl Changes {
         is_secret: fn(&str, &str) -> bool,
     ) {
         let shown = |name: &str, value: &str| {
-            if is_secret(name, value) && referred(value).is_none() { masking::MASK } else { value }.to_owned()
+            let is_hidden = is_secret(name, value) && referred(value).is_none();
+            if is_hidden { masking::MASK.to_owned() } else { masking::without_passwords(name, value).into_owned() }
         };
         for (name, before) in old {
             let text = match new.get(name) {
                 Some(after) if after == before => continue,
-                Some(after) if is_secret(name, before) || is_secret(name, after) => {
+                Some(after)
+                    if is_secret(name, before)
+                        || is_secret(name, after)
+                        || shown(name, before) == shown(name, after) =>
+                {
                     sentence!("{name} changed (secret)", name)
                 }
-                Some(after) => sentence!("{name} {before} → {after}", name, before, after),
+                Some(after) => sentence!(
+                    "{name} {before} → {after}",
+                    name,
+                    before = shown(name, before),
+                    after = shown(name, after)
+                ),
                 None => sentence!("{name} {before} → none", name, before = shown(name, before)),
             };
             self.push(ChangeKind::Changed, subject, text);

@@ -4,6 +4,7 @@ use super::{Context, Rule};
 use crate::conf::secrets::masking::{MASK, is_secret};
 use crate::conf::secrets::sealed::{self, PREFIX, referred};
 use crate::conf::services::databases::SETTING;
+use crate::conf::services::ldirectord;
 use crate::sentence;
 
 pub(super) const RULES: &[Rule] = &[check_masks, check_references, check_plain];
@@ -11,15 +12,27 @@ pub(super) const RULES: &[Rule] = &[check_masks, check_references, check_plain];
 /// The placeholder for a password in luci's text editor and API; luci restores the password on save.
 const EDITOR_MARK: &str = "[secret ";
 
+fn is_placeholder(value: &str) -> bool {
+    (value.starts_with(EDITOR_MARK) && value.ends_with(']')) || value.starts_with(MASK.trim_end_matches(')'))
+}
+
 /// Saving masked output from a page or command would make the mask the password.
 fn check_masks(ctx: &mut Context<'_>) {
     let Some(root) = ctx.document.root() else { return };
     for element in ctx.document.descendants(root) {
         for (name, value) in ctx.document.attributes(element) {
-            let is_mark = value.starts_with(EDITOR_MARK) && value.ends_with(']');
+            let is_balancer = ctx.document.name(element) == "lvs" && name == "config";
+            let mut passwords = ldirectord::find_passwords(if is_balancer { value } else { "" }, false).into_iter();
+            let masked = passwords.find(|(_, place)| is_placeholder(&value[place.clone()]));
             let is_setting = ctx.document.name(element) == SETTING && name == "value";
-            if (is_secret(name) || is_setting) && (is_mark || value.starts_with(MASK.trim_end_matches(')'))) {
-                let text = sentence!("{name}=\"{value}\" is a placeholder, not the password itself", name, value);
+            let whole =
+                ((is_secret(name) || is_setting) && is_placeholder(value)).then_some((name.as_str(), 0..value.len()));
+            if let Some((setting, place)) = masked.or(whole) {
+                let text = sentence!(
+                    "{name}=\"{value}\" is a placeholder, not the password itself",
+                    name = setting,
+                    value = value[place].to_owned()
+                );
                 let hint = "enter the real password, or copy its secret:NAME reference from the current version of \
                      cluster.conf";
                 ctx.error("secret-masked", ctx.document.attribute_place(element, name), text, hint);

@@ -2,11 +2,13 @@
 //!
 //! Used by diffs and all other code that displays attributes of fence devices or resources.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::sealed::referred;
 use crate::conf::Document;
+use crate::conf::services::ldirectord;
 
 /// The placeholder for a secret.
 pub const MASK: &str = "(secret)";
@@ -64,6 +66,17 @@ pub fn shown<'v>(name: &str, value: &'v str) -> &'v str {
     if is_secret(name) && referred(value).is_none() { MASK } else { value }
 }
 
+/// Masks the passwords inside a value that is no secret as a whole: the `ldirectord.cf` of a load balancer.
+pub fn without_passwords<'v>(name: &str, value: &'v str) -> Cow<'v, str> {
+    let mut value = Cow::Borrowed(value);
+    if name == "config" {
+        for (_, place) in ldirectord::find_passwords(&value, false).into_iter().rev() {
+            value.to_mut().replace_range(place, MASK);
+        }
+    }
+    value
+}
+
 /// Masks every secret in XML text, including comments and malformed parts.
 pub fn mask_text(text: &str) -> String {
     mask(text, |_| MASK)
@@ -93,7 +106,7 @@ fn mask(text: &str, mut mask_for: impl FnMut(&str) -> &'static str) -> String {
 /// The name of each secret attribute and the place of its value, without references. Scans the text instead of the
 /// tree, so that comments and malformed parts are covered too.
 pub fn find(text: &str) -> Vec<(&str, Range<usize>)> {
-    let mut found: Vec<_> = find_in_settings(text).chain(find_by_name(text)).collect();
+    let mut found: Vec<_> = find_in_settings(text).chain(find_by_name(text)).chain(find_in_balancers(text)).collect();
     found.sort_by_key(|(_, place)| place.start);
     // The value of a setting can contain what looks like a secret attribute.
     found.dedup_by(|(_, inner), (_, outer)| {
@@ -110,23 +123,39 @@ fn find_in_settings(text: &str) -> impl Iterator<Item = (&str, Range<usize>)> {
     text.match_indices("<setting").filter_map(|(start, open)| {
         let start = start + open.len();
         let tag = text[start..].split('<').next()?;
-        let mut name = "";
-        let mut value = None;
-        let mut at = 0;
-        while let Some((before, after)) = tag[at..].split_once('=') {
-            let Some(quote) = after.trim_start().chars().next().filter(|c| matches!(c, '"' | '\'')) else { break };
-            let from = tag.len() - after.trim_start().len() + 1;
-            let to = tag[from..].find(quote).map_or(tag.len(), |length| from + length);
-            match before.trim() {
-                "name" => name = &tag[from..to],
-                "value" => value = Some(from..to),
-                _ => {}
-            }
-            at = tag.len().min(to + 1);
-        }
+        let values = values(tag);
+        let last = |wanted| values.iter().rev().find(|(name, _)| *name == wanted).map(|(_, value)| value.clone());
+        let name = last("name").map_or("", |name| &tag[name]);
+        let value = last("value");
         let value = value.filter(|value| is_secret_setting(name, &tag[value.clone()]))?;
         Some(("value", start + value.start..start + value.end))
     })
+}
+
+/// The passwords in the `ldirectord.cf` of each `<lvs>`, where line breaks and quotes may be written as references.
+fn find_in_balancers(text: &str) -> impl Iterator<Item = (&str, Range<usize>)> {
+    text.match_indices("<lvs").flat_map(|(start, open)| {
+        let start = start + open.len();
+        let tag = text[start..].split('<').next().unwrap_or_default();
+        let config = values(tag).into_iter().find(|(name, _)| *name == "config").map_or(0..0, |(_, value)| value);
+        let offset = start + config.start;
+        let found = ldirectord::find_passwords(&tag[config], true).into_iter();
+        found.map(move |(name, place)| (name, offset + place.start..offset + place.end))
+    })
+}
+
+/// The attributes of a start tag, with the places of their values.
+fn values(tag: &str) -> Vec<(&str, Range<usize>)> {
+    let mut found = Vec::new();
+    let mut at = 0;
+    while let Some((before, after)) = tag[at..].split_once('=') {
+        let Some(quote) = after.trim_start().chars().next().filter(|c| matches!(c, '"' | '\'')) else { break };
+        let from = tag.len() - after.trim_start().len() + 1;
+        let to = tag[from..].find(quote).map_or(tag.len(), |length| from + length);
+        found.push((before.trim(), from..to));
+        at = tag.len().min(to + 1);
+    }
+    found
 }
 
 fn find_by_name(text: &str) -> Vec<(&str, Range<usize>)> {
@@ -205,6 +234,12 @@ mod tests {
             ("<setting value=\"PGPASSWORD='x' a\" name='b'/>", "<setting value=\"(secret)\" name='b'/>"),
             ("<setting name='c' value='curl -T %p ftp://u:x@h/", "<setting name='c' value='(secret)"),
             ("<setting name='work_mem' value='8MB'/>", "<setting name='work_mem' value='8MB'/>"),
+            (
+                "<lvs config=\"a=1&#10;&#9;passwd = &quot;x&quot;y&quot;&#10; login=&quot;u&quot;\"/>",
+                "<lvs config=\"a=1&#10;&#9;passwd = &quot;(secret)&quot;&#10; login=&quot;u&quot;\"/>",
+            ),
+            ("<lvs config='#secret=x&#xA; passwd y'/>", "<lvs config='#secret=(secret)&#xA; passwd (secret)'/>"),
+            ("<lvs config='passwd=&quot;&quot;&#10;secrets=1'/>", "<lvs config='passwd=&quot;&quot;&#10;secrets=1'/>"),
             ("<d passwd='cut off", "<d passwd='(secret)"),
             ("<d passwd='secret:bmc1.passwd.1' p='x'/>", "<d passwd='secret:bmc1.passwd.1' p='x'/>"),
             ("<d passwd='secret:not a name'/>", "<d passwd='(secret)'/>"),

@@ -2,6 +2,7 @@
 
 use crate::conf::Severity;
 use crate::conf::finding::short;
+use crate::conf::secrets::masking::without_passwords;
 use crate::sentence;
 use crate::sentence::Sentence;
 
@@ -71,6 +72,11 @@ pub enum Problem {
     },
 }
 
+/// A malformed line can have a password.
+fn quote(line: &str) -> String {
+    short(&without_passwords("config", line))
+}
+
 impl Problem {
     /// Stable code.
     pub fn rule(&self) -> &'static str {
@@ -124,11 +130,11 @@ impl Problem {
             }
             Self::BlanksAfterValue { name } => sentence!("{name} has spaces after its value", name),
             Self::Unquoted { name, .. } => sentence!("the value of {name} is not in quotes", name),
-            Self::Remark { text } => sentence!("{text} is neither a setting nor a comment", text = short(text)),
+            Self::Remark { text } => sentence!("{text} is neither a setting nor a comment", text = quote(text)),
             Self::UnknownValue { name, value } => {
                 sentence!("{value} is not a valid value for {name}", value = short(value), name)
             }
-            Self::Unknown { name } => sentence!("ldirectord 4.12 does not know the setting {name}", name = short(name)),
+            Self::Unknown { name } => sentence!("ldirectord 4.12 does not know the setting {name}", name = quote(name)),
             Self::NotHere { name } => sentence!("the setting {name} is not allowed in this part of the file", name),
             Self::Replaced { name } => sentence!("{name} is no longer supported", name),
             Self::Address { address } => {

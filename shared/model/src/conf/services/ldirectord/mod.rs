@@ -6,12 +6,14 @@
 mod change;
 mod fault;
 mod lines;
+mod passwords;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 pub use change::{Change, change, repair};
 pub use fault::{Fault, Problem};
+pub use passwords::find_passwords;
 
 use lines::{Kind, Line, lines, name_and_value};
 
