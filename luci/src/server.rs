@@ -63,6 +63,9 @@ pub async fn serve(store: Store, serving: ServeOptions) -> anyhow::Result<()> {
     app.console = format!("https://{host_name}:{port}");
     resume(&app).await.context("taking up what was under way")?;
     app.background.spawn("cleanup", crate::cleanup::run(app.clone(), state_dir.to_owned()));
+    if app.has_pam() {
+        app.background.spawn("locked accounts", app.clone().follow_locked_accounts());
+    }
     tracing::info!(%listen, fingerprint = tls::fingerprint(&identity.certificate), "luci serves");
     announce(&app, &host_name, &others, port).await?;
 

@@ -39,6 +39,15 @@ impl PasswordChecks {
 
     /// Checks the user's password with this PAM service.
     pub async fn check(&self, service: &str, user: &str, password: String) -> PasswordResult {
+        self.ask(service, user, Some(password)).await
+    }
+
+    /// Checks only whether the user may log in: the result is `Wrong` for an account that is locked or has expired.
+    pub async fn check_account(&self, service: &str, user: &str) -> PasswordResult {
+        self.ask(service, user, None).await
+    }
+
+    async fn ask(&self, service: &str, user: &str, password: Option<String>) -> PasswordResult {
         let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
             return PasswordResult::Unknown("earlier checks of a password have not ended yet".into());
         };
@@ -57,14 +66,17 @@ impl PasswordChecks {
     }
 }
 
-fn ask_pam(service: &str, user: &str, password: String) -> PasswordResult {
+fn ask_pam(service: &str, user: &str, password: Option<String>) -> PasswordResult {
     // Some stacks accept an empty password for accounts that have none.
-    if password.is_empty() || password.contains('\0') {
+    if password.as_ref().is_some_and(|password| password.is_empty() || password.contains('\0')) {
         return PasswordResult::Wrong;
     }
-    let conversation = Conversation::with_credentials(user, password);
+    let has_password = password.is_some();
+    let conversation = Conversation::with_credentials(user, password.unwrap_or_default());
     let checked = Context::new(service, Some(user), conversation).and_then(|mut context| {
-        context.authenticate(Flag::SILENT | Flag::DISALLOW_NULL_AUTHTOK)?;
+        if has_password {
+            context.authenticate(Flag::SILENT | Flag::DISALLOW_NULL_AUTHTOK)?;
+        }
         context.acct_mgmt(Flag::SILENT | Flag::DISALLOW_NULL_AUTHTOK)
     });
     match checked {

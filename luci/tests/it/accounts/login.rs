@@ -482,3 +482,29 @@ async fn new_user_and_new_token_keep_their_role_after_an_error() {
     assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY, "{}", refused.text());
     assert!(refused.body.contains("<option value=\"operator\" selected>"), "{}", refused.body);
 }
+
+#[tokio::test]
+async fn account_that_pam_locks_loses_its_sessions_and_tokens_but_not_in_an_outage() {
+    let service = Service::new("locks", "true");
+    let mut luci = TestApp::new().await;
+    luci.log_in_by_pam(&service.name);
+    let repo = &luci.app.repo;
+    assert!(repo.add_pam_user("carol", Some(Role::Viewer)).await.expect("added"));
+    let (mut carol, _) = give_password(&luci, "carol", "any").await;
+    let user = luci.app.account("carol").await.expect("account").id;
+    let token = backend::repo::accounts::access::NewApiToken {
+        token_hash: "hash",
+        user,
+        name: "script",
+        role: Role::Viewer,
+        cluster: None,
+    };
+    assert!(repo.add_api_token(token).await.expect("token"));
+    for (answer, keeps_access) in [("success", true), ("authinfo_unavail", true), ("acct_expired", false)] {
+        fs::write(&service.path, format!("account required pam_debug.so acct={answer}\n")).expect("written");
+        luci.app.log_out_locked_accounts().await.expect("checked");
+        let has_session = carol.get("/clusters").await.status == StatusCode::OK;
+        let has_token = luci.app.who_by_token("hash", "").await.expect("read").is_some();
+        assert_eq!([has_session, has_token], [keeps_access; 2], "{answer}");
+    }
+}

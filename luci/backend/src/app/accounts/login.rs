@@ -205,7 +205,8 @@ impl App {
     /// Enables PAM login with this PAM service.
     pub fn log_in_by_pam(&mut self, service: &str) {
         let checks = PasswordChecks::new(PAM_CHECKS, PAM_WAIT);
-        self.pam = Some(Arc::new(PamLogin { service: service.to_owned(), checks }));
+        let account_checks = PasswordChecks::new(PAM_CHECKS, PAM_WAIT);
+        self.pam = Some(Arc::new(PamLogin { service: service.to_owned(), checks, account_checks }));
     }
 
     /// Whether PAM login is enabled.

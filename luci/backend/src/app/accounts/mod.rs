@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod factors;
+mod locked_accounts;
 pub mod login;
 mod operators;
 mod sessions;

@@ -15,6 +15,8 @@ const PER_ADDRESS: NonZeroU32 = NonZeroU32::new(30).expect("30 is not 0");
 pub struct PamLogin {
     pub(in crate::app) service: String,
     pub(in crate::app) checks: PasswordChecks,
+    /// Apart from the logins, so that neither can use up the slots of the other.
+    pub(in crate::app) account_checks: PasswordChecks,
 }
 
 /// Attempts per account and hour for codes of the second factor. Three of a million codes are valid at any time, so an
