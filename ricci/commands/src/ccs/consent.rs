@@ -2,14 +2,14 @@
 //! what is a loss; this module only keeps `ccs` from going on without consent.
 
 use std::collections::BTreeSet;
-use std::io::{IsTerminal as _, Write as _};
+use std::io::IsTerminal as _;
 
 use management::setup::review::{Finding, Loss};
 
 use super::command_line::options::Options;
 use super::fault::{CcsError, warn};
 use crate::command_line::similar_names::suggestion;
-use crate::terminal::console::{complain, read_line};
+use crate::terminal::console::{complain, confirm};
 
 /// The name of the key.
 pub(super) const ACCEPT: &str = "accept";
@@ -54,9 +54,7 @@ pub(super) fn require(options: &Options, findings: &[Finding]) -> Result<(), Ccs
         Err(CcsError::new(format!("{}\n{refusal}", causes.join("\n"))))
     } else {
         causes.iter().for_each(warn);
-        // Without a prompt, nobody answers yes.
-        let _ = write!(std::io::stderr(), "Continue anyway ({option})? [y/N] ");
-        let is_yes = read_line().is_some_and(|answer| ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()));
+        let is_yes = confirm(&format!("Continue anyway ({option})? [y/N]"));
         if is_yes { Ok(()) } else { Err(CcsError::new(refusal)) }
     }
 }

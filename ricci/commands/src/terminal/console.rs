@@ -61,6 +61,13 @@ pub fn read_line() -> Option<String> {
     }
 }
 
+/// Asks a question on stderr. Any answer but yes is a no.
+pub(crate) fn confirm(question: &str) -> bool {
+    // Without a prompt, nobody answers yes.
+    let _ = write!(io::stderr(), "{question} ");
+    read_line().is_some_and(|answer| ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()))
+}
+
 /// Whether to use colors: stdout is a terminal that supports them, and `NO_COLOR` is not set.
 pub fn wants_color() -> bool {
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());

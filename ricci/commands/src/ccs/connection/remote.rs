@@ -21,7 +21,7 @@ use super::root::{LoginError, Root};
 use crate::ccs::command_line::options::{Credentials, Options};
 use crate::ccs::fault::CcsError;
 use crate::cluster::client::{NOTICE_AFTER, NOTICE_QUERY_LIMIT};
-use crate::terminal::console::{complain, read_line};
+use crate::terminal::console::{complain, confirm, read_line};
 
 /// Timeout for queries that are answered from memory.
 pub(in crate::ccs) const QUICK: Duration = Duration::from_secs(10);
@@ -337,8 +337,7 @@ pub(in crate::ccs) fn is_interactive(credentials: &Credentials) -> bool {
 /// Asks whether to trust the certificate of a host, as ssh does.
 pub(in crate::ccs) fn confirm_certificate(host: &str, details: &str) -> Result<(), CcsError> {
     complain(&format!("The identity of {host} is not known yet. {details}"));
-    let _ = write!(std::io::stderr(), "Trust this certificate (yes/no)? ");
-    if read_line().is_some_and(|answer| ["yes", "y"].contains(&answer.trim().to_lowercase().as_str())) {
+    if confirm("Trust this certificate (yes/no)?") {
         return Ok(());
     }
     Err(CcsError::new(format!("the certificate of {host} was not confirmed, so no password was sent to it")))
