@@ -45,9 +45,9 @@ const ARGUMENTS: &str = "
     snmp_priv_passwd_script snmp_priv_prot snmp_sec_level snmp_version snmpget_path snmpset_path snmpwalk_path ssh
     ssh_options ssh_path ssl ssl_client_certificate_file ssl_insecure ssl_pin ssl_secure stackdriver_logging
     status_file stonith_status_sleep store_path suborg subscriptionId sudo_path suppress_errors switch systems_uri
-    target telnet_path tenantId tenant_name timeout tls1.0 tlscacert tlscert tlskey token token_file type unix_socket usage
-    use_cookies use_sudo use_uuid user_domain user_domain_name username uuid vboxmanage_path verbose verbose_level
-    version vgs_path vmtype vmware_datacenter vmware_type vsock warntimeout zone
+    target telnet_path tenantId tenant_name timeout tls1.0 tlscacert tlscert tlskey token token_file type unix_socket
+    usage use_cookies use_sudo use_uuid user_domain user_domain_name username uuid vboxmanage_path verbose
+    verbose_level version vgs_path vmtype vmware_datacenter vmware_type vsock warntimeout zone
 ";
 
 /// Whether any agent has this argument, under its current or a deprecated name.
