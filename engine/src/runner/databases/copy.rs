@@ -195,6 +195,8 @@ impl LocalCopy {
 impl LocalCopy {
     pub(super) fn force_stop(&mut self) {
         self.control = Control::ForcedStop;
+        // Other nodes may have a primary before this one has a state again.
+        self.was_primary = false;
     }
 
     /// The database is no longer in cluster.conf.

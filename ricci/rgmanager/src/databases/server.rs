@@ -100,8 +100,8 @@ pub(super) trait Server: Send + 'static {
     /// Housekeeping of a primary, every few seconds: accounts, and the log that is kept for standbys.
     fn tend(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<()>> + Send;
 
-    /// Gives the data of a stopped server back to the distribution's unit, and starts that if `starts`.
-    fn release(&mut self, database: &Database, starts: bool) -> impl Future<Output = DriverResult<()>> + Send;
+    /// Makes the data of a stopped server usable for the distribution's unit, which runs only if `was_primary`.
+    fn release(&mut self, database: &Database, was_primary: bool) -> impl Future<Output = DriverResult<()>> + Send;
 }
 
 /// The result of `Server::look`.

@@ -165,15 +165,19 @@ pub(super) async fn mask(unit: &str) -> DriverResult<()> {
     Ok(())
 }
 
-/// Unmasks a distribution's unit.
-pub(super) async fn give_back(unit: &str, starts: bool) -> DriverResult<()> {
+/// Unmasks and starts a distribution's unit on the node of the last primary. Elsewhere the unit stays masked: a boot, a
+/// package upgrade or another unit would start a disabled one, with outdated data.
+pub(super) async fn give_back(unit: &str, was_primary: bool) -> DriverResult<()> {
+    if !was_primary {
+        if is_masked(unit) {
+            tracing::info!("{unit} stays masked, because the data of this node may be outdated");
+        }
+        return Ok(());
+    }
     if is_masked(unit) {
         systemctl(&["unmask", "--", unit], COMMAND_WAIT).await?;
     }
-    if starts {
-        systemctl(&["start", "--", unit], STOP_WAIT).await?;
-    }
-    Ok(())
+    systemctl(&["start", "--", unit], STOP_WAIT).await.map(drop)
 }
 
 /// The system account of a server.

@@ -60,6 +60,8 @@ pub(super) struct CopyWorker<S> {
     disk: Option<DiskWatch>,
     /// The term and the time of each new copy that replaced data without a request.
     rebuilds: Vec<(u64, Instant)>,
+    /// The database has taken its first data from this node, and has had no primary yet.
+    is_only_copy: bool,
 }
 
 impl<S: Server> CopyWorker<S> {
@@ -73,6 +75,7 @@ impl<S: Server> CopyWorker<S> {
             program_check: None,
             disk: None,
             rebuilds: Vec::new(),
+            is_only_copy: false,
         }
     }
 
@@ -83,6 +86,7 @@ impl<S: Server> CopyWorker<S> {
             let is_repeated = match order {
                 WorkerCommand::Work(id, job) => {
                     self.reporter.begin(id);
+                    self.is_only_copy &= job.term == 0;
                     let ctx = self.context(*job);
                     Box::pin(self.work_until_replaced(&ctx, &mut orders)).await
                 }
@@ -304,6 +308,7 @@ impl<S: Server> CopyWorker<S> {
         self.server.forget_data();
         folder.allow_writes().await?;
         self.server.create(ctx).await?;
+        self.is_only_copy = true;
         folder.mark(&ctx.job).await
     }
 
@@ -362,7 +367,8 @@ impl<S: Server> CopyWorker<S> {
             folder.unmark().await?;
             tracing::info!("database {name} has left this node; its data stays in {}", folder.path.display());
         }
-        self.server.release(&ctx.job.database, was_primary && folder.holds == FolderContents::Copy).await
+        let is_newest = (was_primary || self.is_only_copy) && folder.holds == FolderContents::Copy;
+        self.server.release(&ctx.job.database, is_newest).await
     }
 
     async fn standby(&mut self, ctx: &Context, folder: &Folder, source: Option<&NodeName>) -> DriverResult<()> {

@@ -554,10 +554,10 @@ impl Server for Mariadb {
         self.keep_house(ctx, &files).await
     }
 
-    async fn release(&mut self, database: &Database, starts: bool) -> DriverResult<()> {
+    async fn release(&mut self, database: &Database, was_primary: bool) -> DriverResult<()> {
         let files = self.files(database).await?;
         files.forget_source().await?;
         let Some(theirs) = &files.layout.unit else { return Ok(()) };
-        unit::give_back(theirs, starts).await
+        unit::give_back(theirs, was_primary).await
     }
 }

@@ -856,13 +856,16 @@ impl Server for Postgresql {
         self.release_rows_of_absent_standbys(&files).await
     }
 
-    async fn release(&mut self, database: &Database, starts: bool) -> DriverResult<()> {
+    async fn release(&mut self, database: &Database, was_primary: bool) -> DriverResult<()> {
         let files = self.files(database).await?;
         let data = &files.layout.data;
         self.housekeeping = None;
         files.end_tests().await?;
         backups::password::note_release(database);
-        folder::remove(data.join("standby.signal")).await?;
+        // `pg_ctl` can start a server whose unit is masked.
+        if was_primary {
+            folder::remove(data.join("standby.signal")).await?;
+        }
         files.restore_auto_conf().await?;
         // The distribution's configuration has no limit for slots.
         for slot in node::databases::entries(&data.join("pg_replslot")) {
@@ -871,7 +874,7 @@ impl Server for Postgresql {
             }
         }
         let Some(theirs) = &files.layout.unit else { return Ok(()) };
-        unit::give_back(theirs, starts).await
+        unit::give_back(theirs, was_primary).await
     }
 }
 

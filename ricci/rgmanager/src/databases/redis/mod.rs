@@ -487,7 +487,7 @@ impl Server for Redis {
         self.configure(ctx).await
     }
 
-    async fn release(&mut self, database: &Database, starts: bool) -> DriverResult<()> {
+    async fn release(&mut self, database: &Database, was_primary: bool) -> DriverResult<()> {
         let files = self.files(database).await?;
         let layout = &files.layout;
         folder::remove(layout.data.join(RECORD)).await?;
@@ -500,7 +500,7 @@ impl Server for Redis {
             folder::remove(layout.log_folder()).await?;
         }
         let Some(theirs) = &layout.unit else { return Ok(()) };
-        unit::give_back(theirs, starts).await
+        unit::give_back(theirs, was_primary).await
     }
 }
 
