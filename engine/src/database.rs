@@ -31,6 +31,10 @@ pub struct Job {
     pub term: u64,
     pub role: Role,
     pub first_data: FirstData,
+    /// The settings of `database` with which other copies cannot run, each with the cause.
+    pub refused_settings: BTreeMap<String, String>,
+    /// The primary does not follow `refused_settings`. Only a standby that fails keeps it from restarting.
+    pub has_older_primary: bool,
 }
 
 /// The data with which `Role::Create` begins a lineage.

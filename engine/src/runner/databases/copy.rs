@@ -179,6 +179,8 @@ impl LocalCopy {
             term: roster.map_or(0, |roster| roster.term),
             role,
             first_data: ctx.view.map_or(FirstData::Any, |view| view.first_data()),
+            refused_settings: ctx.view.map(|view| view.settings_refused_beside(me)).unwrap_or_default(),
+            has_older_primary: ctx.view.is_some_and(|view| view.has_older_primary()),
         }
     }
 

@@ -1,6 +1,6 @@
 //! What each copy of a database must be, according to the shared state (`replication`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::conf::services::databases::ReplicationMode;
 use model::ids::NodeId;
@@ -111,7 +111,7 @@ impl DatabaseView<'_> {
 
     /// The copy that restarts next for changed settings: one standby at a time, and the primary last. A standby leaves
     /// the acknowledgers first, and stays the next one until it has restarted. A setting with which a standby does not
-    /// start reaches no other copy.
+    /// start reaches no other copy, so without a standby the primary restarts only on request.
     pub(crate) fn next_restart(&self) -> Option<NodeId> {
         let replication = self.replication;
         let roster = replication.in_force()?;
@@ -119,6 +119,10 @@ impl DatabaseView<'_> {
         let mut standbys = self.wanted_standbys(roster);
         standbys.sort_by_key(|node| roster.acknowledgers.contains(node));
         let next = standbys.iter().copied().chain([roster.primary]).find(needs_restart)?;
+        let is_untried = standbys.is_empty() && self.copy_nodes().len() > 1;
+        if is_untried && replication.figures_pass(next, |figures| figures.restart >= self.database.restart()) {
+            return None;
+        }
         let is_spare = next != roster.primary && !roster.acknowledgers.contains(&next);
         let is_ready = |node: &NodeId| {
             let runs = replication.report(*node).is_some_and(|report| {
@@ -130,6 +134,21 @@ impl DatabaseView<'_> {
             runs && (is_spare || confirms)
         };
         standbys.iter().filter(|node| **node != next).all(is_ready).then_some(next)
+    }
+
+    /// The present settings with which the copies of other nodes cannot run, each with the cause.
+    pub(crate) fn settings_refused_beside(&self, node: NodeId) -> BTreeMap<String, String> {
+        let others = self.replication.reports.iter().filter(|(other, _)| **other != node);
+        let figures = others.map(|(_, report)| &report.observation.figures);
+        let refusing = figures.filter(|it| !it.refused_settings.is_empty());
+        let current = refusing.filter(|it| it.settings_id == Some(self.database.settings_id()));
+        current.flat_map(|it| it.refused_settings.clone()).collect()
+    }
+
+    /// Whether the primary runs under a release that would restart it with a setting that a standby has taken back.
+    pub(crate) fn has_older_primary(&self) -> bool {
+        let mut observations = self.replication.reports.values().map(|report| &report.observation);
+        observations.any(|it| matches!(it.condition, Condition::Primary { .. }) && it.figures.settings_id.is_none())
     }
 
     /// Commits never wait for a restart, except for the only standby of a database with always two copies.

@@ -13,6 +13,7 @@ mod replay_progress;
 mod reporter;
 mod restarts;
 mod server;
+mod settings_history;
 mod store;
 mod tablespaces;
 mod unit;
@@ -33,6 +34,7 @@ pub(crate) use self::mariadb::OptionFiles;
 pub use self::postgresql::{BackupRequest, BackupWork, reindex};
 use self::reporter::Reporter;
 use self::server::{DriverEnvironment, Server};
+use self::settings_history::SettingsHistory;
 use self::store::{Store, StoredDatabase};
 use self::worker::{CopyWorker, WorkerCommand};
 use crate::options::Options;
@@ -124,6 +126,8 @@ impl Databases {
                 term: 0,
                 role: Role::Stop,
                 first_data: FirstData::Any,
+                refused_settings: BTreeMap::new(),
+                has_older_primary: false,
             };
             self.order(&job.database.clone(), WorkerCommand::Release { job: Box::new(job), was_primary });
         }
@@ -160,14 +164,16 @@ impl Databases {
         reporter: &Reporter,
         orders: watch::Receiver<WorkerCommand>,
     ) -> JoinHandle<()> {
-        let keeper = CopyWorker::new(server, reporter.clone(), self.surroundings.clone());
+        let reporter = reporter.clone();
+        let surroundings = self.surroundings.clone();
+        let history = self.store.settings_file(&database.name);
         let predecessor = self.leaving.remove(&database.name);
         tokio::spawn(async move {
             if let Some(predecessor) = predecessor {
                 // It logs its own errors.
                 let _ = predecessor.await;
             }
-            keeper.run(orders).await;
+            CopyWorker::new(server, reporter, surroundings, SettingsHistory::load(history)).run(orders).await;
         })
     }
 }

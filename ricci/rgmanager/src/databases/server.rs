@@ -65,6 +65,10 @@ pub(super) trait Server: Send + 'static {
     /// Applies the settings and clients of cluster.conf to the running server. Must be fast if nothing has changed.
     fn configure(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<()>> + Send;
 
+    /// Fails if the server could not run with the job's settings, as far as that shows without a start, or if it would
+    /// ignore one of those in `replaced` and so lose its previous value. Changes nothing in a running server.
+    fn try_settings(&mut self, ctx: &Context, replaced: &[String]) -> impl Future<Output = DriverResult<()>> + Send;
+
     /// Makes a standby stop receiving, and returns its final position.
     fn freeze(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<Position>> + Send;
 
@@ -191,6 +195,15 @@ pub(super) fn local_setting(name: &str, value: &str, is_unsafe: bool) -> LocalSe
     LocalSetting { name: name.to_owned(), value: if is_hidden { "VALUE" } else { value }.to_owned(), is_unsafe }
 }
 
+/// Whether a server that listens on this list of addresses is closed to other machines.
+pub(super) fn is_local_only(addresses: &str) -> bool {
+    let is_local = |it: &str| matches!(it, "" | "localhost") || it.parse::<IpAddr>().is_ok_and(|it| it.is_loopback());
+    addresses.split(',').map(str::trim).all(is_local)
+}
+
+/// Why a value for which `is_local_only` holds is ignored.
+pub(super) const LOCAL_ONLY: &str = "clients and replicas could not connect";
+
 /// What this daemon gives to every driver.
 #[derive(Debug, Clone)]
 pub(crate) struct DriverEnvironment {
@@ -216,6 +229,12 @@ pub(super) fn run_folder(name: &str) -> PathBuf {
 }
 
 impl Context {
+    pub(super) fn with_settings(&self, settings: &BTreeMap<String, String>) -> Self {
+        let mut job = self.job.clone();
+        job.database.settings.clone_from(settings);
+        Self { job, surroundings: self.surroundings.clone(), reporter: self.reporter.clone() }
+    }
+
     /// The password that an attribute of the database contains or refers to.
     pub(super) fn password(&self, attribute: &str) -> DriverResult<String> {
         let value = self.job.database.attribute(attribute);

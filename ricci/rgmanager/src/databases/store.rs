@@ -72,6 +72,11 @@ impl Store {
         self.known.values().map(|known| &known.database)
     }
 
+    /// The file that the worker of a database keeps for its `SettingsHistory`.
+    pub(super) fn settings_file(&self, name: &str) -> PathBuf {
+        self.folder.join(format!("{name}.settings"))
+    }
+
     pub(super) fn answers(&self) -> Vec<Event> {
         std::mem::take(&mut lock(&self.pending).answers)
     }

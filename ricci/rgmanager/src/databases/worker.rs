@@ -16,6 +16,7 @@ use super::reporter::Reporter;
 use super::server::{
     ANSWER_WAIT, Context, DriverEnvironment, FollowAbility, Server, ServerObservation, State, run_folder,
 };
+use super::settings_history::{Candidate, SettingsHistory};
 use super::{DriverResult, restarts, unit};
 
 /// Between two looks while the cluster waits for a change, and for how long after a new job.
@@ -53,6 +54,7 @@ pub(super) struct CopyWorker<S> {
     server: S,
     reporter: Reporter,
     surroundings: DriverEnvironment,
+    settings: SettingsHistory,
     lags: Lags,
     measured: Option<Instant>,
     /// Compares the server with its installed program, and ends when that is due again.
@@ -65,11 +67,18 @@ pub(super) struct CopyWorker<S> {
 }
 
 impl<S: Server> CopyWorker<S> {
-    pub(super) fn new(server: S, reporter: Reporter, surroundings: DriverEnvironment) -> Self {
+    pub(super) fn new(
+        server: S,
+        reporter: Reporter,
+        surroundings: DriverEnvironment,
+        settings: SettingsHistory,
+    ) -> Self {
+        reporter.note(|figures| figures.settings_id = Some(String::new()));
         Self {
             server,
             reporter,
             surroundings,
+            settings,
             lags: Lags::default(),
             measured: None,
             program_check: None,
@@ -104,7 +113,8 @@ impl<S: Server> CopyWorker<S> {
         }
     }
 
-    fn context(&self, job: Job) -> Context {
+    fn context(&mut self, mut job: Job) -> Context {
+        self.settings.correct(&mut job);
         Context { job, surroundings: self.surroundings.clone(), reporter: self.reporter.clone() }
     }
 
@@ -142,7 +152,7 @@ impl<S: Server> CopyWorker<S> {
         }
     }
 
-    /// Ends only with a failure, or to be started again after the folder has changed.
+    /// Ends only with a failure, or to be started again after the folder or the usable settings have changed.
     async fn work(&mut self, ctx: &Context) -> DriverResult<()> {
         let folder = match self.folder(&ctx.job) {
             Ok(folder) => folder,
@@ -159,6 +169,10 @@ impl<S: Server> CopyWorker<S> {
         }
         if !matches!(ctx.job.role, Role::Standby { source: Some(_), .. }) {
             ctx.reporter.note(|figures| figures.obstacle = None);
+        }
+        let serves = matches!(ctx.job.role, Role::Standby { .. } | Role::Primary { .. });
+        if serves && folder.holds == FolderContents::Copy && Box::pin(self.refuse_settings(ctx)).await {
+            return Ok(());
         }
         match &ctx.job.role {
             Role::Create | Role::Standby { .. } if folder.has_restored_data(&ctx.job) => self.restore(ctx).await,
@@ -196,6 +210,28 @@ impl<S: Server> CopyWorker<S> {
                 self.watch(ctx, None).await
             }
         }
+    }
+
+    /// Tries changed settings before the server gets them. Returns whether one was taken back.
+    async fn refuse_settings(&mut self, ctx: &Context) -> bool {
+        let wanted = &ctx.job.database.settings;
+        let Some(replaced) = self.settings.untried(wanted).filter(|_| !ctx.job.has_older_primary) else { return false };
+        if let Err(why) = self.server.try_settings(ctx, &replaced).await {
+            for candidate in self.settings.after_failed_trial(wanted, &why) {
+                let replaced = Vec::from_iter(replaced.iter().filter(|name| !candidate.takes_back(name)).cloned());
+                if self.server.try_settings(&ctx.with_settings(&candidate.settings), &replaced).await.is_ok() {
+                    return self.settings.accept(candidate);
+                }
+            }
+        }
+        self.settings.accept(Candidate::from(wanted))
+    }
+
+    async fn configure(&mut self, ctx: &Context) -> DriverResult<()> {
+        self.server.configure(ctx).await?;
+        self.settings.note_applied();
+        self.settings.save().await;
+        Ok(())
     }
 
     async fn demote(&mut self, ctx: &Context, folder: &Folder) -> DriverResult<Option<Position>> {
@@ -243,8 +279,10 @@ impl<S: Server> CopyWorker<S> {
         });
         let restart = restarts::fulfilled(&ctx.job.database);
         let runs = seen.state != State::Down;
-        let needs_restart = seen.needs_restart || (runs && restart < ctx.job.database.restart());
+        let has_other_settings = runs && self.settings.judge_restart(&ctx.job.database.settings, seen.needs_restart);
+        let needs_restart = has_other_settings || (runs && restart < ctx.job.database.restart());
         ctx.reporter.note(|figures| {
+            self.settings.report(figures);
             figures.restart = restart;
             figures.awaits_restart = needs_restart;
             figures.replaced_program.take_if(|_| !runs);
@@ -253,11 +291,27 @@ impl<S: Server> CopyWorker<S> {
         Ok(ServerObservation { has_local_writes: is_stray, needs_restart, ..seen })
     }
 
+    /// If the server does not start with changed settings, it gets previous values until it does.
     async fn start(&mut self, ctx: &Context) -> DriverResult<()> {
         self.program_check.take().inspect(tokio::task::JoinHandle::abort);
         ctx.reporter.note(|figures| figures.replaced_program = None);
         restarts::note_start(&ctx.job.database);
-        self.server.start(ctx).await
+        let wanted = &ctx.job.database.settings;
+        self.settings.note_start(Some(Candidate::from(wanted)));
+        let Err(why) = self.server.start(ctx).await else { return Ok(()) };
+        let unit = unit::name(&ctx.job.database);
+        for candidate in self.settings.after_failed_start(wanted, &why) {
+            if ctx.job.has_older_primary || unit::is_active(&unit).await? || unit::is_shutting_down().await {
+                break;
+            }
+            let corrected = ctx.with_settings(&candidate.settings);
+            self.settings.note_start(Some(candidate));
+            if Box::pin(self.server.start(&corrected)).await.is_ok() {
+                return Ok(());
+            }
+        }
+        self.settings.note_start(None);
+        Err(why)
     }
 
     /// `stopped`: the end of the log after a clean stop.
@@ -359,6 +413,7 @@ impl<S: Server> CopyWorker<S> {
         let Database { name, .. } = &ctx.job.database;
         self.server.stop(ctx).await?;
         folder::remove(run_folder(name)).await?;
+        self.settings.forget().await?;
         let folder = self.folder(&Job { lineage: 0, ..ctx.job.clone() })?;
         if folder.holds == FolderContents::Foreign {
             return Ok(());
@@ -386,7 +441,7 @@ impl<S: Server> CopyWorker<S> {
                 None => self.await_other_data(ctx, folder.holds).await,
             };
         }
-        let seen = self.run_as_standby(ctx, may_restart).await?;
+        let Some(seen) = self.run_as_standby(ctx, may_restart).await? else { return Ok(()) };
         // On a full disk, the copy must still report its position.
         if let Err(why) = folder.forbid_writes().await {
             tracing::warn!("database {}: {why}", ctx.job.database.name);
@@ -457,8 +512,8 @@ impl<S: Server> CopyWorker<S> {
         Ok(())
     }
 
-    /// Returns when the server runs as a standby with the configured settings.
-    async fn run_as_standby(&mut self, ctx: &Context, may_restart: bool) -> DriverResult<ServerObservation> {
+    /// Returns when the server runs as a standby with the configured settings. `None`: its start has taken one back.
+    async fn run_as_standby(&mut self, ctx: &Context, may_restart: bool) -> DriverResult<Option<ServerObservation>> {
         let mut has_started = false;
         loop {
             let seen = match self.look(ctx).await {
@@ -469,11 +524,13 @@ impl<S: Server> CopyWorker<S> {
                 other => other?,
             };
             match seen.state {
-                State::Standby { .. } if has_started => return Ok(seen),
                 State::Standby { .. } => {
-                    self.server.configure(ctx).await?;
-                    if !may_restart || !self.look(ctx).await?.needs_restart {
-                        return Ok(seen);
+                    if self.settings.confirm_start() {
+                        return Ok(None);
+                    }
+                    self.configure(ctx).await?;
+                    if has_started || !may_restart || !self.look(ctx).await?.needs_restart {
+                        return Ok(Some(seen));
                     }
                 }
                 State::Starting => {
@@ -650,7 +707,7 @@ impl<S: Server> CopyWorker<S> {
             ctx.reporter.observe(observation(Condition::Primary { is_settled, standbys }, &seen), false);
             if needed.is_none() {
                 needed = Some(self.server.require(ctx).await?);
-                self.server.configure(ctx).await?;
+                self.configure(ctx).await?;
                 continue;
             }
             self.steer(ctx).await?;
@@ -678,6 +735,7 @@ impl<S: Server> CopyWorker<S> {
 
     /// If the server has ended meanwhile, the error says so.
     async fn steer(&mut self, ctx: &Context) -> DriverResult<()> {
+        self.settings.save().await;
         let begun = Instant::now();
         let steered = self.server.steer(ctx).await;
         self.fail_if_hung(ctx, begun).await?;

@@ -22,6 +22,7 @@ pub(super) fn add_problems(status: &ClusterStatus, problems: &mut Vec<Problem>) 
         advise_on_source(status, service, database, problems);
         problems.extend(unprotected(service, database));
         problems.extend(warning(service, database));
+        problems.extend(refused_settings(service, database));
         problems.extend(refused_rules(service, database));
         problems.extend(replaced_program(service, database));
         problems.extend(database.copies.iter().filter_map(|copy| unusable(service, database, copy)));
@@ -227,6 +228,23 @@ fn warning(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem
         .advice(sentence!("Check the database settings of {name}, and the log of its server.", name))
         .remedies([Remedy::EditDatabase { service: service.name.clone() }]);
     Some(Problem { nodes: vec![node.clone()], services: vec![service.name.clone()], ..problem })
+}
+
+fn refused_settings(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {
+    let refused = database.copies.iter().map(|copy| &copy.figures.refused_settings).find(|it| !it.is_empty())?;
+    let name = service.name.bare();
+    let settings = Vec::from_iter(refused.keys().map(String::as_str)).join(", ");
+    let summary = sentence!("The server of {name} cannot run with the new value of {settings}", name, settings);
+    let removals: String = refused.keys().flat_map(|setting| [" ", setting, "="]).collect();
+    let problem = Problem::new(ProblemKind::ServiceDegraded, &format!("{}/settings", service.name), summary)
+        .cause(refused.values().next()?)
+        .next(sentence!("The instances keep the previous value."))
+        .advice(
+            sentence!("Set another value, or remove the setting.")
+                .with_command(sentence!("Run:"), format!("ccs --setparameter {name}{removals}")),
+        )
+        .remedies([Remedy::EditDatabase { service: service.name.clone() }]);
+    Some(Problem { services: vec![service.name.clone()], ..problem })
 }
 
 fn refused_rules(service: &ServiceStatus, database: &DatabaseStatus) -> Option<Problem> {

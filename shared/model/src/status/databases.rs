@@ -1,6 +1,6 @@
 //! The status of a replicated database and its copies.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -209,6 +209,13 @@ pub struct CopyFigures {
     /// Of PostgreSQL. Members of 0.6.0 report none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slots: Option<ReplicationSlots>,
+    /// Identifies the settings of cluster.conf to which `awaits_restart` and `refused_settings` refer. It is empty
+    /// until the server has any. Earlier releases do not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub settings_id: Option<String>,
+    /// The settings that keep their previous value because a server cannot run with the new one, each with the cause.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub refused_settings: BTreeMap<String, String>,
 }
 
 /// The major version of a server: `[15]`, `[10, 11]`. A copy cannot follow a primary with a higher one.

@@ -551,6 +551,7 @@ impl Model {
                 server_version: server.version.map(|it| model::status::ServerVersion(vec![it])),
                 locale_versions: Vec::from_iter(server.locales.clone()),
                 uses: server.locales.as_ref().map(|_| [].into()),
+                settings_id: Some(String::new()),
                 ..CopyFigures::default()
             }),
             ..condition.into()

@@ -9,8 +9,10 @@ use model::conf::secrets::sealed;
 use model::conf::types::Conf;
 use model::conf::{Document, load_view};
 use model::ids::{ConfVersion, NodeName, ServiceName};
+use model::status::ClusterStatus;
 use procedures::Cluster;
 
+use super::database_settings;
 use crate::ccs::command_line::options::{Options, attributes, take};
 use crate::ccs::connection::cluster::Nodes;
 use crate::ccs::connection::remote::{self, NodeConnection, QUICK, block_on};
@@ -103,7 +105,33 @@ pub(in crate::ccs) fn edit(command: &str, options: &Options) -> Result<String, C
         target.back_up()?;
     }
     target.write(&read.source, &read.edited(&changes)?, WriteOptions::of(options))?;
+    if command == "setparameter" {
+        await_settings(&mut target, conf, &name)?;
+    }
     Ok(String::new())
+}
+
+/// Follows the instances until they have the new settings. Those with which they cannot run get their values of
+/// `before` again.
+fn await_settings(target: &mut Target, before: &Conf, name: &ServiceName) -> Result<(), CcsError> {
+    // A file, a draft or a prediction changes no server.
+    if status(target).and_then(|status| status.conf).is_none_or(|conf| conf.version <= before.version) {
+        return Ok(());
+    }
+    let earlier = &edits::find(before, name)?.1.settings;
+    let read = SourceConf::of(target)?;
+    let database = edits::find(&read.conf, name)?.1;
+    let mut refused = database_settings::follow(name, database, || status(target))?;
+    refused.retain(|setting, _| database.settings.get(setting) != earlier.get(setting));
+    let Some(cause) = refused.values().next() else { return Ok(()) };
+    let read = SourceConf::of(target)?;
+    let settings = refused.keys().map(|setting| (setting.clone(), earlier.get(setting).cloned())).collect();
+    let undo = edits::change(&read.document, &read.conf, name, &SettingsChange { settings, ..Default::default() })?;
+    target.write(&read.source, &read.edited(&[undo])?, WriteOptions::default())?;
+    database_settings::follow(name, edits::find(&SourceConf::of(target)?.conf, name)?.1, || status(target))?;
+    let settings = Vec::from_iter(refused.keys().map(String::as_str)).join(", ");
+    let name = name.bare();
+    Err(CcsError::new(format!("the change of {settings} was taken back, because {name} cannot run with it: {cause}")))
 }
 
 /// A secret never changes, so the database and its client checks get a new one.
@@ -133,12 +161,15 @@ pub(super) fn set_password(options: &Options, host: NodeConnection, words: &[Str
     Ok(format!("The password is in /etc/cluster/secrets/{secret} on each node.\n"))
 }
 
-/// `None` also for a file, and for a cluster that is not running.
-fn owner(target: &Target, name: &ServiceName) -> Option<NodeName> {
-    let known = match target {
+/// `None` for a file, and for a cluster that is not running.
+fn status(target: &Target) -> Option<ClusterStatus> {
+    match target {
         Target::File(_) => None,
         Target::Local(_) => rgmanager_status::ask(QUICK).ok(),
         Target::Host(host) => host.call(calls::STATUS, &()).ok(),
-    };
-    known?.service(name)?.owner.clone()
+    }
+}
+
+fn owner(target: &Target, name: &ServiceName) -> Option<NodeName> {
+    status(target)?.service(name)?.owner.clone()
 }

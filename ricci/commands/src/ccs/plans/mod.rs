@@ -3,6 +3,7 @@
 mod applications;
 pub(super) mod backups;
 pub(super) mod commands;
+mod database_settings;
 pub(super) mod databases;
 pub(super) mod delete_node;
 pub(super) mod fence_devices;

@@ -15,7 +15,7 @@ use super::history::standby_id;
 use super::session::literal;
 use crate::databases::DriverResult;
 use crate::databases::folder::{self, text};
-use crate::databases::server::{Context, run_folder};
+use crate::databases::server::{Context, LOCAL_ONLY, is_local_only, run_folder};
 use crate::databases::unit::{self, Account, COMMAND_WAIT};
 
 /// The start of the names of the binary log.
@@ -257,7 +257,8 @@ impl Files {
         let mut allowed = Settings::new();
         let mut ignored = Vec::new();
         for (name, value) in given.iter().map(|(name, value)| (option_name(name), value.clone())) {
-            match objection(&name) {
+            let is_closed = name == "bind_address" && !value.is_empty() && is_local_only(&value);
+            match objection(&name).or(is_closed.then_some(LOCAL_ONLY)) {
                 Some(why) => ignored.push(format!("the setting {name} is ignored: {why}")),
                 None => drop(allowed.insert(name, value)),
             }

@@ -506,6 +506,12 @@ impl Server for Mariadb {
         Ok(())
     }
 
+    async fn try_settings(&mut self, ctx: &Context, replaced: &[String]) -> DriverResult<()> {
+        let mut settings = ctx.job.database.settings.clone();
+        settings.retain(|name, _| replaced.contains(name));
+        self.files(&ctx.job.database).await?.valid_settings(&settings).await.1.pop().map_or(Ok(()), Err)
+    }
+
     async fn freeze(&mut self, ctx: &Context) -> DriverResult<Position> {
         let files = self.files(&ctx.job.database).await?;
         self.halt(&files).await?;

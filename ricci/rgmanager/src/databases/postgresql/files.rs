@@ -191,9 +191,28 @@ impl Files {
     }
 
     /// Writes all files but role.conf and raised.conf. Returns whether the server must reload.
-    pub(super) async fn configure(&self, ctx: &Context, kept_mb: u64) -> DriverResult<bool> {
+    pub(super) async fn configure(&self, ctx: &Context) -> DriverResult<bool> {
         self.write_password(ctx)?;
         self.configure_backups(ctx)?;
+        let (settings, ignored) = self.valid_settings(ctx).await?;
+        let ignored = Vec::from_iter(ignored.iter().map(|(name, why)| format!("{name} is ignored: {why}")));
+        ctx.warn((!ignored.is_empty()).then(|| format!("the setting {}", ignored.join("; "))));
+        self.generate("postgresql.conf", settings::MAIN)?;
+        Ok(self.yield_auto_conf(&ctx.job.database, &settings).await?
+            | self.generate("settings.conf", &settings)?
+            | self.write_rules(&settings::rules(&ctx.job, &self.earlier("pg_hba.conf")))?
+            | self.generate("pg_ident.conf", &format!("{}{}", settings::IDENT, self.earlier("pg_ident.conf")))?
+            | self.clean_auto_conf(&ctx.job.database).await?)
+    }
+
+    /// A file of the configuration that the server had when the cluster took it over.
+    pub(super) fn earlier(&self, name: &str) -> String {
+        self.account.read(&self.inherited().join(name)).unwrap_or_default()
+    }
+
+    /// The text of settings.conf, and the settings that it leaves out, each with the cause. One invalid setting would
+    /// make the server ignore every reload, including a change of its role.
+    pub(super) async fn valid_settings(&self, ctx: &Context) -> DriverResult<(String, Vec<(String, String)>)> {
         if !self.run.join("server.crt").exists() {
             // Standbys verify the server by the password, which is bound to this certificate.
             let (certificate, key) = unit::certificate("postgresql")?;
@@ -201,34 +220,22 @@ impl Files {
             self.generate("server.crt", &certificate)?;
         }
         let folder = self.inherited();
-        let earlier = |name: &str| self.account.read(&folder.join(name)).unwrap_or_default();
-        let mut text = earlier("postgresql.conf");
-        text.extend(
+        let mut earlier = self.earlier("postgresql.conf");
+        earlier.extend(
             entries(&folder.join("conf.d"))
                 .iter()
                 .filter_map(|path| self.account.read(path))
                 .map(|it| format!("\n{it}")),
         );
-        let inherited = (folder.as_path(), text.as_str());
+        let inherited = (folder.as_path(), earlier.as_str());
+        let kept_mb = folder::room(&self.layout.data.join("pg_wal")).map_or(1024, folder::kept_mb);
         let sources = Sources { job: &ctx.job, data: &self.layout.data, run: &self.run, inherited, kept_mb };
-        let settings = self.valid_settings(ctx, &sources).await?;
-        self.generate("postgresql.conf", settings::MAIN)?;
-        Ok(self.yield_auto_conf(&ctx.job.database, &settings).await?
-            | self.generate("settings.conf", &settings)?
-            | self.write_rules(&settings::rules(&ctx.job, &earlier("pg_hba.conf")))?
-            | self.generate("pg_ident.conf", &format!("{}{}", settings::IDENT, earlier("pg_ident.conf")))?
-            | self.clean_auto_conf(&ctx.job.database).await?)
-    }
-
-    /// One invalid setting would make the server ignore every reload, including a change of its role. Such settings are
-    /// left out.
-    async fn valid_settings(&self, ctx: &Context, sources: &Sources<'_>) -> DriverResult<String> {
         let database = &ctx.job.database;
         let mut lines = Vec::new();
         let mut ignored = Vec::new();
         for (name, value) in &database.settings {
             match settings::objection(name, value, database.mode) {
-                Some(why) => ignored.push(format!("{name} is ignored: {why}")),
+                Some(why) => ignored.push((name.clone(), why.to_owned())),
                 None => lines.push((name, settings::line(name, value))),
             }
         }
@@ -238,13 +245,12 @@ impl Files {
             for (name, line) in lines {
                 match self.check(&sources.settings(&format!("{accepted}{line}"))).await {
                     Ok(()) => accepted += &line,
-                    Err(why) => ignored.push(format!("{name} is ignored: {}", first_complaint(&why))),
+                    Err(why) => ignored.push((name.clone(), first_complaint(&why).to_owned())),
                 }
             }
             text = sources.settings(&accepted);
         }
-        ctx.warn((!ignored.is_empty()).then(|| format!("the setting {}", ignored.join("; "))));
-        Ok(text)
+        Ok((text, ignored))
     }
 
     async fn check(&self, text: &str) -> DriverResult<()> {

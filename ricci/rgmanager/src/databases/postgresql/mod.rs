@@ -18,6 +18,7 @@ mod settings;
 mod shutdown;
 mod slots;
 mod source;
+mod trial;
 mod writers;
 
 use std::collections::BTreeMap;
@@ -237,8 +238,7 @@ impl Postgresql {
     }
 
     async fn write_files(&mut self, ctx: &Context, files: &Files) -> DriverResult<bool> {
-        let kept_mb = folder::room(&files.layout.data.join("pg_wal")).map_or(1024, folder::kept_mb);
-        let has_changed = files.configure(ctx, kept_mb).await?;
+        let has_changed = files.configure(ctx).await?;
         self.has_own_limits &= !has_changed;
         self.configured = Some((ctx.job.database.clone(), ctx.job.copies.clone()));
         Ok(has_changed)
@@ -643,6 +643,10 @@ impl Server for Postgresql {
         self.until(&files, &query, ANSWER_WAIT, "reload its configuration").await?;
         self.configured = configured;
         Ok(())
+    }
+
+    async fn try_settings(&mut self, ctx: &Context, replaced: &[String]) -> DriverResult<()> {
+        self.files(&ctx.job.database).await?.try_settings(ctx, replaced).await
     }
 
     async fn freeze(&mut self, ctx: &Context) -> DriverResult<Position> {

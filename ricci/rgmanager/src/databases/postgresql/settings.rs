@@ -14,6 +14,8 @@ use model::conf::services::databases::ReplicationMode;
 use model::ids::{NodeId, NodeName};
 use node::databases::postgresql::{last_setting, setting};
 
+use crate::databases::server::{LOCAL_ONLY, is_local_only};
+
 /// The account with which copies replicate.
 pub(super) const REPLICATOR: &str = "rgmanager_replication";
 
@@ -59,6 +61,8 @@ pub(super) fn objection(name: &str, value: &str, mode: ReplicationMode) -> Optio
             Some("the name is invalid")
         }
         "synchronous_commit" if !waits && mode != ReplicationMode::Async => Some("it needs mode=\"async\""),
+        "listen_addresses" if is_local_only(&value) => Some(LOCAL_ONLY),
+        "unix_socket_directories" if value.is_empty() => Some("the cluster needs a socket"),
         "wal_level" if value == "minimal" => Some("replication needs replica or logical"),
         "max_wal_senders" | "max_replication_slots" if value == "0" => Some("replication needs it"),
         name if RESERVED.contains(&name) || name.starts_with("recovery_target") || name.starts_with("include") => {

@@ -416,6 +416,12 @@ impl Server for Redis {
         Ok(())
     }
 
+    async fn try_settings(&mut self, ctx: &Context, replaced: &[String]) -> DriverResult<()> {
+        let mut database = ctx.job.database.clone();
+        database.settings.retain(|name, _| replaced.contains(name));
+        self.files(&database).await?.accepted(&database).await.1.map_or(Ok(()), Err)
+    }
+
     async fn freeze(&mut self, ctx: &Context) -> DriverResult<Position> {
         let files = self.files(&ctx.job.database).await?;
         Ok(self.frozen(&files).await?.record().position)

@@ -134,6 +134,12 @@ impl Database {
     pub fn restart(&self) -> u64 {
         self.attribute("restart").and_then(|number| number.parse().ok()).unwrap_or(0)
     }
+
+    /// Changes with the settings and with each rolling restart. Either makes the copies try refused settings again.
+    pub fn settings_id(&self) -> String {
+        let lines: String = self.settings.iter().flat_map(|(name, value)| [name.as_str(), "=", value, "\n"]).collect();
+        format!("{:.8}", crate::conf::digest(&format!("{lines}{}", self.restart())).0)
+    }
 }
 
 /// Whether a text can be the name of a database: it becomes a part of the names of files and units.

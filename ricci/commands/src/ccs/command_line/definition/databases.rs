@@ -23,7 +23,10 @@ pub(super) const DATABASES: Topic = Topic {
             .examples(&["db mode=strict"]),
         long_value("setparameter", "SERVICE", SERVICE, "list or change the server settings of a database")
             .then("[OPTIONS]")
-            .about("They apply to all instances. An empty value removes a setting.")
+            .about(
+                "They apply to all instances. An empty value removes a setting. If the instances must restart, the \
+                 command waits for that. A value with which the server cannot run is taken back.",
+            )
             .examples(&["db work_mem=64MB"]),
         long_value("setpassword", "SERVICE", SERVICE, "save the new password of the user of a database")
             .about("For PostgreSQL, change it in the server first. ccs asks for it, or reads it from its input.")
