@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use super::accounts::REPLICATOR;
 use super::files::{Files, Settings, complaint, line, lines};
-use super::session::{LOG, Log, Peer, identifier};
+use super::session::{LOG, Log, NO_LIMITS, Peer, identifier};
 use super::{ANSWER_WAIT, SLOW_POLL};
 use crate::databases::DriverResult;
 use crate::databases::server::Context;
@@ -27,6 +27,11 @@ const TABLES: &str = "SELECT IFNULL(SUM(data_length + index_length), 0) AS bytes
     FROM information_schema.tables \
     WHERE table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')";
 
+/// `mariadb-dump` cannot exempt its session from these limits, and is idle whenever the load is slow.
+const ENDS_IDLE_SESSIONS: &str = "SELECT 1 FROM DUAL WHERE @@global.wait_timeout < 3600 \
+    OR @@global.net_write_timeout < 60 OR @@global.idle_transaction_timeout BETWEEN 1 AND 3599 \
+    OR @@global.idle_readonly_transaction_timeout BETWEEN 1 AND 3599";
+
 const VIEWS: &str = "SELECT table_schema AS d, table_name AS n FROM information_schema.tables \
     WHERE table_type = 'VIEW' AND table_schema <> 'sys'";
 
@@ -35,7 +40,7 @@ pub(super) const PLACEHOLDER: &str = "rgmanager_broken_view";
 
 /// Nobody uses the data before it is complete and synced.
 const LOADING: &str = "skip_networking = 1\nskip_log_bin\nskip_log_error\nevent_scheduler = OFF\nloose_wsrep_on = OFF\n\
-    innodb_flush_log_at_trx_commit = 0\nmax_allowed_packet = 1G\nmax_statement_time = 0\nrelay_log = copy-relay\n\
+    innodb_flush_log_at_trx_commit = 0\nmax_allowed_packet = 1G\nrelay_log = copy-relay\n\
     relay_log_index = copy-relay.index\nrelay_log_info_file = copy-relay.info\nmaster_info_file = copy-relay.source\n\
     pid_file = copy.pid\n";
 
@@ -71,7 +76,8 @@ impl Files {
         // Enterprise Linux has the socket for all users in this folder.
         let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(into, mode).map_err(|error| format!("cannot create {}: {error}", into.display()))?;
-        let text = format!("[mysqld]\n{}{LOADING}{}", lines(settings), line("datadir", into.display()));
+        let limits: String = NO_LIMITS.iter().flat_map(|limit| ["loose_", limit, "\n"]).collect();
+        let text = format!("[mysqld]\n{}{LOADING}{limits}{}", lines(settings), line("datadir", into.display()));
         let file = self.generate("copy.cnf", &text)?;
         let options = format!("--defaults-extra-file={file}");
         let folder = format!("--datadir={}", into.display());
@@ -115,6 +121,7 @@ impl Files {
                 "--lock-all-tables"
             }
         };
+        let route = if peer.ask(None, ENDS_IDLE_SESSIONS).await?.1.is_empty() { "cat" } else { "spool" };
         let broken = broken_views(&peer).await?;
         let placeholders = self.generate("views.sql", &broken.iter().map(placeholder).collect::<String>())?;
         let left_out: Vec<String> =
@@ -140,7 +147,7 @@ impl Files {
             ctx.copied(into, size.saturating_sub(*empty.get_or_insert(size)).min(total), total).map(|()| true)
         };
         let mut command =
-            vec!["bash", "-c", SCRIPT, "copy", &server, &target, &options, &login, &placeholders, snapshot];
+            vec!["bash", "-c", SCRIPT, "copy", &server, &target, &options, &login, &placeholders, route, snapshot];
         command.extend(left_out.iter().map(String::as_str));
         self.account.run_long(&command, each).await
     }

@@ -25,8 +25,22 @@ const ROWS_MAX: usize = 100_000;
 
 /// Nothing that this session does is replicated, so it never waits for a standby. In strict mode, a value that is out
 /// of range is an error.
-const OWN_SETTINGS: &str =
-    "SET sql_log_bin = 0, autocommit = 1, sql_mode = 'STRICT_ALL_TABLES', max_statement_time = 0";
+const OWN_SETTINGS: &str = "sql_log_bin = 0, autocommit = 1, sql_mode = 'STRICT_ALL_TABLES'";
+
+/// The limits that an administrator sets for clients have their defaults in the sessions of the cluster.
+pub(super) const NO_LIMITS: [&str; 11] = [
+    "max_statement_time = 0",
+    "wait_timeout = 28800",
+    "idle_transaction_timeout = 0",
+    "idle_readonly_transaction_timeout = 0",
+    "idle_write_transaction_timeout = 0",
+    "lock_wait_timeout = 86400",
+    "net_read_timeout = 30",
+    "net_write_timeout = 60",
+    "max_join_size = 18446744073709551615",
+    "sql_select_limit = 18446744073709551615",
+    "sql_safe_updates = 0",
+];
 
 /// A new copy has only `gtid_slave_pos`, and a primary does not advance it.
 pub(super) const LOG: &str = "SELECT @@global.server_id AS id, @@global.read_only = 0 AS writable, \
@@ -146,7 +160,9 @@ impl Peer {
         let stream = timeout(CONNECT_WAIT, TcpStream::connect((self.host.as_str(), self.port))).await;
         let stream = stream.map_err(|_| silent(CONNECT_WAIT))?.map_err(text)?;
         stream.set_nodelay(true).map_err(text)?;
-        MysqlSession::open(stream, REPLICATOR, &self.password, true).await.map(Session)
+        let mut session = Session(MysqlSession::open(stream, REPLICATOR, &self.password, true).await?);
+        session.query(&format!("SET {}", NO_LIMITS.join(", "))).await?;
+        Ok(session)
     }
 }
 
@@ -171,7 +187,7 @@ impl Session {
         let stream = UnixStream::connect(socket).await;
         let stream = stream.map_err(|error| format!("cannot connect to {}: {error}", socket.display()))?;
         let mut session = Self(MysqlSession::open(stream, ADMINISTRATOR, password, false).await?);
-        session.query(OWN_SETTINGS).await?;
+        session.query(&format!("SET {OWN_SETTINGS}, {}", NO_LIMITS.join(", "))).await?;
         Ok(session)
     }
 

@@ -2,8 +2,6 @@
 select array(select provider from others) as mixed \gset
 set client_min_messages = error;
 set default_transaction_read_only = off;
-select count(set_config(name, '0', false)) from pg_settings
-where name in ('statement_timeout', 'lock_timeout', 'transaction_timeout') \gset
 do $$ begin assert pg_try_advisory_lock(hashtext('ricci reindex')), 'another ricci reindex is running'; end $$;
 
 select array(

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::files::{Files, word};
+use super::session::without_timeouts;
 use super::writers;
 use crate::databases::DriverResult;
 use crate::databases::reporter::Reporter;
@@ -125,8 +126,9 @@ pub(super) async fn ask(
     let port = port.to_string();
     // In an argument, the name could be a connection string.
     let database = format!("PGDATABASE={database}");
-    let options = "PGOPTIONS=-c search_path=pg_catalog -c lc_messages=C";
+    let options =
+        format!("PGOPTIONS=-c search_path=pg_catalog -c lc_messages=C {}", without_timeouts(files.layout.version));
     let program = files.program("psql");
-    let command = [&database, options, &program, "-XAtqw", "--set=ON_ERROR_STOP=1", "-h", &folder, "-p", &port];
+    let command = [&database, &options, &program, "-XAtqw", "--set=ON_ERROR_STOP=1", "-h", &folder, "-p", &port];
     files.account.run(&command, script, wait).await
 }

@@ -13,8 +13,18 @@ use tokio::net::UnixStream;
 use crate::databases::DriverResult;
 use crate::databases::folder::text;
 
-/// Whatever the administrator has set, this session never waits for a standby, never times out and logs no password.
-const PARAMETERS: [(&str, &str); 13] = [
+/// The limits with which an administrator ends sessions. They do not apply to those of the cluster.
+const TIMEOUTS: [&str; 4] =
+    ["statement_timeout", "lock_timeout", "idle_session_timeout", "idle_in_transaction_session_timeout"];
+
+/// The `options` of a connection that turn these limits off, for a server of this version or a later one.
+pub(super) fn without_timeouts(version: u32) -> String {
+    let names = TIMEOUTS.into_iter().chain((version >= 17).then_some("transaction_timeout"));
+    Vec::from_iter(names.map(|name| format!("-c {name}=0"))).join(" ")
+}
+
+/// Whatever the administrator has set, this session never waits for a standby and logs no password.
+const PARAMETERS: [(&str, &str); 11] = [
     ("user", "postgres"),
     ("database", "postgres"),
     ("application_name", "rgmanager"),
@@ -23,8 +33,6 @@ const PARAMETERS: [(&str, &str); 13] = [
     ("synchronous_commit", "local"),
     ("default_transaction_read_only", "off"),
     ("default_transaction_isolation", "read committed"),
-    ("statement_timeout", "0"),
-    ("idle_session_timeout", "0"),
     ("log_statement", "none"),
     ("log_min_duration_statement", "-1"),
     ("log_min_error_statement", "panic"),
@@ -70,7 +78,8 @@ impl Session {
         let stream = stream.map_err(|error| format!("cannot connect to {}: {error}", socket.display()))?;
         let mut session = Self { stream, received: BytesMut::new() };
         let mut request = BytesMut::new();
-        let parameters = PARAMETERS.into_iter().chain(replicates.then_some(("replication", "database")));
+        let parameters = PARAMETERS.into_iter().chain(TIMEOUTS.map(|name| (name, "0")));
+        let parameters = parameters.chain(replicates.then_some(("replication", "database")));
         frontend::startup_message(parameters, &mut request).map_err(text)?;
         session.exchange(&request).await?;
         // Versions before 17 would refuse this setting as a parameter.

@@ -8,10 +8,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use model::ids::NodeName;
+use node::databases::postgresql::VERSION_MIN;
 use node::databases::{beside, entries, unused_beside};
 
 use super::files::{Files, word};
 use super::history::{self, History, SourceReport};
+use super::session::without_timeouts;
 use super::settings::{self, REPLICATOR};
 use crate::databases::server::Context;
 use crate::databases::{DriverResult, folder, tablespaces};
@@ -20,9 +22,9 @@ const QUERY_WAIT: Duration = Duration::from_secs(20);
 /// For a checkpoint, and for saving log files.
 pub(super) const WRITE_WAIT: Duration = Duration::from_secs(1800);
 
-/// For psql. `transaction_timeout` exists from version 17 on.
-const NO_TIMEOUTS: &str = "select count(set_config(name, '0', false)) from pg_settings \
-    where name in ('statement_timeout', 'transaction_timeout') \\gset\n";
+/// For psql. The version of the source is unknown, and one before 17 would refuse this in the connection string.
+const NO_TIMEOUTS: &str =
+    "select count(set_config(name, '0', false)) from pg_settings where name = 'transaction_timeout' \\gset\n";
 
 /// The promotions in the history of the data; see `History::promotions`.
 pub(super) const PROMOTIONS: &str =
@@ -39,10 +41,12 @@ impl Files {
     pub(super) fn connection(&self, ctx: &Context, source: &NodeName) -> String {
         format!(
             "host={} port={} user={REPLICATOR} dbname=postgres passfile={} sslmode=require channel_binding=require \
-            gssencmode=disable connect_timeout=5 keepalives_idle=10 keepalives_interval=5 tcp_user_timeout=30000",
+            gssencmode=disable connect_timeout=5 keepalives_idle=10 keepalives_interval=5 tcp_user_timeout=30000 \
+            options='{}'",
             ctx.host(source),
             ctx.job.database.port,
             word(&self.run.join("pgpass")),
+            without_timeouts(VERSION_MIN),
         )
     }
 

@@ -16,6 +16,7 @@ use crate::databases::DriverResult;
 use crate::databases::folder::text;
 use crate::databases::postgresql::files::{Files, word};
 use crate::databases::postgresql::open;
+use crate::databases::postgresql::session::without_timeouts;
 use crate::databases::postgresql::source::WRITE_WAIT;
 use crate::databases::unit::COMMAND_WAIT;
 
@@ -135,6 +136,11 @@ impl Pgbackrest {
             ("archive-timeout", "300"),
         ];
         fixed.into_iter().map(|(name, value)| (name, value.to_owned())).collect()
+    }
+
+    /// The words before a command that exempt its sessions from the administrator's timeouts.
+    fn exemption(&self) -> [String; 2] {
+        ["env".to_owned(), format!("PGOPTIONS={}", without_timeouts(self.files.layout.version))]
     }
 
     /// The socket is known only while the server runs.
@@ -267,8 +273,9 @@ impl Pgbackrest {
     /// Like `run_long`. pgBackRest cannot wait for its lock, which may be on the repository host.
     async fn run_in_turn(&self, command: &[String], progress: impl Fn(u8)) -> DriverResult<Vec<String>> {
         let began = Instant::now();
+        let command = [&self.exemption(), command].concat();
         loop {
-            match self.run_long(command, &progress).await {
+            match self.run_long(&command, &progress).await {
                 Err(why) if why.contains(LOCK_IS_HELD) && began.elapsed() < LOCK_WAIT => {
                     tokio::time::sleep(Duration::from_secs(2)).await;
                 }
@@ -450,7 +457,9 @@ impl Pgbackrest {
         let checkpoint = async { open(&self.files, false).await?.query("checkpoint").await };
         drop(tokio::time::timeout(WRITE_WAIT, Box::pin(checkpoint)).await);
         let own = ["backup", if is_full { "--type=full" } else { "--type=diff" }];
-        let mut remote = vec!["--pg1-host-config=/dev/null".to_owned()];
+        // A repository host runs this in a shell on this node.
+        let program = commands::line([&self.exemption()[..], &[PROGRAM.to_owned()]].concat());
+        let mut remote = vec!["--pg1-host-config=/dev/null".to_owned(), format!("--pg1-host-cmd={program}")];
         remote.extend(Self::backup_options().into_iter().map(|(name, value)| match value.as_str() {
             "y" => format!("--{name}"),
             "n" => format!("--no-{name}"),

@@ -28,7 +28,7 @@ const WARNINGS_MAX: usize = 8;
 /// `pg_amcheck` ends with 2 if it finds corruption. It needs an extension, without which a dump reads the tables.
 /// The options override those of `ALTER DATABASE`; a prepared transaction never releases its locks.
 const READ_DATABASES: &str = "export PGHOST=\"$1\" PGPORT=5432 \
-    PGOPTIONS='-c statement_timeout=0 -c lock_timeout=1min -c default_transaction_read_only=off'; \
+    PGOPTIONS=\"$2 -c lock_timeout=1min -c default_transaction_read_only=off\"; \
     said=$(\"$0/pg_amcheck\" --all --install-missing 2>&1); code=$?; \
     if [ $code = 2 ]; then echo \"$said\" | head -n 3 >&2; exit 1; fi; \
     echo \"$said\"; [ $code = 0 ] || \"$0/pg_dumpall\" > /dev/null";
@@ -98,7 +98,9 @@ impl Recovery<'_> {
     /// On the running scratch server. Returns the warnings.
     pub(super) async fn read_databases(&self, files: &Files) -> DriverResult<Vec<String>> {
         (self.progress)(sentence!("reading every database"));
-        let said = self.read_with(&["sh", "-c", READ_DATABASES, &word(&files.layout.bin), &word(&files.run)]).await;
+        let options = crate::databases::postgresql::session::without_timeouts(files.layout.version);
+        let command = ["sh", "-c", READ_DATABASES, &word(&files.layout.bin), &word(&files.run), &options];
+        let said = self.read_with(&command).await;
         let said = said.map_err(|why| format!("the restored data cannot be read: {why}"))?;
         Ok(said.lines().filter(|line| !line.is_empty() && !line.starts_with("NOTICE")).map(str::to_owned).collect())
     }
