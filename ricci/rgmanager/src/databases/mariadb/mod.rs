@@ -9,6 +9,7 @@ mod copy;
 mod files;
 mod history;
 mod maintenance;
+mod memory_tables;
 mod option_files;
 mod primary;
 mod session;
@@ -131,6 +132,8 @@ struct StandbyMemory {
     /// A history whose local writes may have changed data.
     written: History,
     progress: ReplayProgress,
+    /// An earlier daemon cannot have left the replay lenient.
+    is_strict: bool,
 }
 
 #[derive(Default)]
@@ -227,6 +230,7 @@ impl Mariadb {
         if matches!(scheduler.as_deref(), Some("on" | "1")) {
             faults.push("the event scheduler is off, because events would write to replicas".into());
         }
+        faults.extend(files.unchecked_warning(&ctx.job));
         faults.extend(self.findings.placeholders.iter().flatten().map(|view| {
             format!(
                 "the view {view} was broken, so this instance does not have its definition; drop or replace it on \
@@ -234,7 +238,10 @@ impl Mariadb {
             )
         }));
         faults.extend(self.findings.volatile_table.iter().map(|table| {
-            format!("the MEMORY table {table} differs between the instances after a restart; convert it to InnoDB")
+            format!(
+                "the MEMORY table {table} differs between the instances after a restart, which slows this replica \
+                down; convert it to InnoDB, then rebuild the replicas"
+            )
         }));
         faults.extend(self.findings.upgraded.clone().and_then(Result::err));
         ctx.warn((!faults.is_empty()).then(|| faults.join("; ")));

@@ -106,14 +106,6 @@ impl Stream {
         is_trying && self.applies() && self.0.number("Last_IO_Errno") == Some(0)
     }
 
-    /// The database and the table in which a row was missing, or was there already.
-    pub(super) fn mismatched_table(&self) -> Option<(&str, &str)> {
-        if !matches!(self.0.number("Last_SQL_Errno"), Some(1032 | 1062)) {
-            return None;
-        }
-        self.0.text("Last_SQL_Error").split_once(" on table ")?.1.split_once("; ")?.0.split_once('.')
-    }
-
     pub(super) fn flows(&self) -> bool {
         self.applies() && self.0.text("Slave_IO_Running") == "Yes"
     }

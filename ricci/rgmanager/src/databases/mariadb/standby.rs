@@ -44,17 +44,19 @@ impl Mariadb {
     pub(super) async fn halt(&mut self, files: &Files) -> DriverResult<Option<String>> {
         self.tidy_log(files).await?;
         self.standby.has_vouched = false;
+        let patience = PollDeadline::new(REPLAY_WAIT, "apply its relay log");
+        // This restarts the applying thread, which keeps the relay log only while the other thread runs.
+        while self.replay_memory_rows(files).await? {
+            self.end_sessions(files).await?;
+            patience.pause().await?;
+        }
         let Some(stream) = self.stream(files).await? else { return Ok(None) };
-        if !stream.applies()
-            && stream.0.text("Slave_IO_Running") != "No"
-            && !self.forgive_memory_table(files, &stream).await?
-        {
+        if !stream.applies() && stream.0.text("Slave_IO_Running") != "No" {
             self.ask(files, "START SLAVE SQL_THREAD").await?;
         }
         self.ask(files, "STOP SLAVE IO_THREAD").await?;
         let mut received = stream.received();
         let mut has_readers = true;
-        let patience = PollDeadline::new(REPLAY_WAIT, "apply its relay log");
         let error = loop {
             let stream = self.stream(files).await?.ok_or("the source of this replica was removed")?;
             received.extend(&stream.received());
@@ -77,32 +79,10 @@ impl Mariadb {
         Ok(error)
     }
 
-    /// A restart empties MEMORY tables, also those of a new copy, so their rows cannot match. Returns whether the replay
-    /// had stopped at such a row, and continues now.
-    async fn forgive_memory_table(&mut self, files: &Files, stream: &Stream) -> DriverResult<bool> {
-        let keeps_relay_log = !stream.applies() && stream.0.text("Slave_IO_Running") != "No";
-        let Some((database, table)) = stream.mismatched_table().filter(|_| keeps_relay_log) else { return Ok(false) };
-        let query = format!(
-            "SELECT 1 FROM information_schema.tables WHERE table_schema = {} AND table_name = {} AND engine = 'MEMORY' \
-            AND @@global.slave_exec_mode = 'STRICT'",
-            literal(database),
-            literal(table)
-        );
-        if self.ask(files, &query).await?.is_empty() {
-            return Ok(false);
-        }
-        self.findings.volatile_table = Some(format!("{database}.{table}"));
-        for statement in
-            ["STOP SLAVE SQL_THREAD", "SET GLOBAL slave_exec_mode = 'IDEMPOTENT'", "START SLAVE SQL_THREAD"]
-        {
-            self.ask(files, statement).await?;
-        }
-        Ok(true)
-    }
-
     /// Starts the stream of a halted standby. `confirms`: in semi-synchronous mode, with the account for it.
     async fn connect(&mut self, ctx: &Context, files: &Files, host: &str, confirms: bool) -> DriverResult<()> {
         files.set_unapplied(true).await?;
+        self.make_replay_strict(files).await?;
         let end = self.log(files).await?.history.end();
         let change = format!(
             "CHANGE MASTER TO master_host = {}, master_port = {}, master_user = '{}', master_password = '{}', \
@@ -128,13 +108,13 @@ impl Mariadb {
         source: &NodeName,
     ) -> DriverResult<FollowAbility> {
         let peer = Peer::of(ctx, source)?;
+        let is_replaying = self.replay_memory_rows(files).await?;
         let stream = self.stream(files).await?.filter(|stream| stream.host() == peer.host);
         let error = stream.as_ref().and_then(|stream| stream.0.number("Last_IO_Errno"));
         // A login can take long, for example with slow DNS. `steer_standby` changes a locked account.
-        if stream
-            .as_ref()
-            .is_some_and(|it| it.is_connecting() || it.flows() || (it.applies() && error == Some(ACCOUNT_IS_LOCKED)))
-        {
+        if stream.as_ref().is_some_and(|it| {
+            is_replaying || it.is_connecting() || it.flows() || (it.applies() && error == Some(ACCOUNT_IS_LOCKED))
+        }) {
             return Ok(FollowAbility::Follows { behind: None });
         }
         let is_refused = error == Some(LOG_IS_GONE);
@@ -181,9 +161,9 @@ impl Mariadb {
 
     /// Changes to the account that the primary has unlocked, and notes when the copy has become complete.
     pub(super) async fn steer_standby(&mut self, ctx: &Context, files: &Files, source: &NodeName) -> DriverResult<()> {
+        self.replay_memory_rows(files).await?;
         let stream = self.stream(files).await?.filter(|stream| stream.host() == ctx.host(source));
         let Some(stream) = stream else { return Ok(()) };
-        self.forgive_memory_table(files, &stream).await?;
         let is_locked =
             stream.applies() && !stream.flows() && stream.0.number("Last_IO_Errno") == Some(ACCOUNT_IS_LOCKED);
         if self.standby.goal.is_none() && (is_locked || stream.flows()) && !files.has(ServerMarker::Complete) {
