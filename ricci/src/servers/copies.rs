@@ -1,6 +1,7 @@
 //! Reports whether this node can hold a copy of a replicated database, and sets other data aside when an administrator
 //! has confirmed it. rgmanager does everything else with the data.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -31,6 +32,8 @@ struct ServerDetails {
     port: u16,
     unit: Option<String>,
     provides: Vec<String>,
+    settings: BTreeMap<String, String>,
+    unsupported_settings: Vec<String>,
 }
 
 /// `KIND NAME` for each file with this extension.
@@ -72,6 +75,8 @@ fn find_postgresql(directory: Option<&str>) -> Option<ServerDetails> {
         contents: layout.contents(),
         port: postgresql::last_setting(&settings, "port").and_then(|port| port.parse().ok()).unwrap_or(5432),
         provides: postgresql_provides(&layout, &settings),
+        settings: BTreeMap::new(),
+        unsupported_settings: Vec::new(),
         data: layout.data,
         unit: layout.unit,
     })
@@ -90,6 +95,11 @@ async fn find_mariadb(directory: Option<&str>) -> Result<Option<ServerDetails>, 
         contents: layout.contents(),
         port: layout.options.get("port").and_then(|port| port.parse().ok()).unwrap_or(3306),
         provides: certificate.into_iter().chain(files_as("plugin", &plugins, ".so")).collect(),
+        settings: mariadb::runs_events(&layout.options)
+            .then(|| (mariadb::EVENT_SCHEDULER.to_owned(), "ON".to_owned()))
+            .into_iter()
+            .collect(),
+        unsupported_settings: Vec::new(),
         data: layout.data,
         unit: layout.unit,
     }))
@@ -128,6 +138,8 @@ async fn find_redis(query: &CopyQuery) -> Result<Option<ServerDetails>, ApiError
         contents,
         port: layout.port(),
         provides: Vec::new(),
+        settings: layout.own_settings(),
+        unsupported_settings: layout.unsupported_settings(),
         data: layout.data,
         unit: layout.unit,
     }))
@@ -180,6 +192,8 @@ async fn describe(found: ServerDetails, port: Option<u16>) -> Result<InstalledSe
         listeners: super::listeners::beside(port, found.unit.as_deref().unwrap_or_default()).await?,
         unit: found.unit,
         provides: Some(found.provides),
+        settings: found.settings,
+        unsupported_settings: found.unsupported_settings,
     })
 }
 

@@ -14,6 +14,9 @@ pub const PASSWORDLESS: &str = "Host NOT IN ('', 'localhost', '127.0.0.1', '::1'
     AND IFNULL(JSON_VALUE(Priv, '$.authentication_string'), '') = '' \
     AND IFNULL(JSON_VALUE(Priv, '$.account_locked'), '0') NOT IN ('1', 'true')";
 
+/// The option that makes a server run scheduled events.
+pub const EVENT_SCHEDULER: &str = "event_scheduler";
+
 /// The groups that the server reads. Those for one version, such as `[mariadb-10.11]`, count for every version here.
 const GROUPS: [&str; 5] = ["mysqld", "server", "mariadb", "mariadbd", "client-server"];
 /// Option files may include each other.
@@ -63,6 +66,11 @@ impl Layout {
 /// Whether a folder contains the system tables of a server.
 pub fn has_data(data: &Path) -> bool {
     data.join("mysql/db.frm").exists()
+}
+
+/// Whether these options turn the event scheduler on.
+pub fn runs_events(options: &BTreeMap<String, String>) -> bool {
+    options.get(EVENT_SCHEDULER).is_some_and(|value| ["on", "1", "true"].contains(&value.to_lowercase().as_str()))
 }
 
 /// Whether no user has created a database.

@@ -156,6 +156,11 @@ fn is_masked(unit: &str) -> bool {
     std::fs::read_link(Path::new("/etc/systemd/system").join(unit)).is_ok_and(|target| target == Path::new("/dev/null"))
 }
 
+/// When the cluster took the server of a distribution's unit over.
+pub(super) fn masked_since(unit: &str) -> Option<std::time::SystemTime> {
+    Path::new("/etc/systemd/system").join(unit).symlink_metadata().ok()?.modified().ok()
+}
+
 /// Stops a distribution's unit, and keeps it from starting.
 pub(super) async fn mask(unit: &str) -> DriverResult<()> {
     if !is_masked(unit) {

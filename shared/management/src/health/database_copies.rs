@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::conf::services::databases::DatabaseKind;
 use model::sentence;
 use model::sentence::Sentence;
-use model::status::{CopyStatus, DatabaseStatus, LocalSetting, ServiceStatus};
+use model::status::{CopyStatus, DatabaseStatus, LocalSetting, ServiceStatus, UnusedFile};
 
 use super::problem::{Problem, ProblemKind, Remedy};
 use crate::setup::databases::state_text::bytes_text;
@@ -21,7 +21,7 @@ pub(super) fn add_problems(service: &ServiceStatus, database: &DatabaseStatus, p
     for copy in &database.copies {
         let subject = CopyContext { service, database, copy };
         let found = [subject.stray(), subject.disk(), subject.write_refusal(), subject.lacks(), subject.settings()];
-        problems.extend(found.into_iter().flatten());
+        problems.extend(found.into_iter().flatten().chain(subject.unused_file()));
     }
 }
 
@@ -129,6 +129,19 @@ impl CopyContext<'_> {
                 .next(sentence!("The indexes were written with a different collation, so queries can miss rows."));
         }
         (!missing.is_empty()).then_some(problem)
+    }
+
+    fn unused_file(self) -> Option<Problem> {
+        let name = self.service.name.bare();
+        let node = &self.copy.node;
+        let UnusedFile { path, arguments } = self.copy.figures.unused_file.as_deref()?;
+        let command = if self.database.kind == DatabaseKind::Postgresql { "setaccess" } else { "setparameter" };
+        let words = Vec::from_iter(arguments.iter().map(|it| quoted(it))).join(" ");
+        let summary = sentence!("{path} on {node} has changes that have no effect on {name}", path, node, name);
+        let advice = sentence!("Undo the changes in that file, or apply them to all database instances.")
+            .with_command(sentence!("Run:"), format!("ccs --{command} {name} {words}"));
+        let remedy = Remedy::EditDatabase { service: self.service.name.clone() };
+        Some(self.problem("file", summary).advice(advice).remedies([remedy]))
     }
 
     fn settings(self) -> Option<Problem> {

@@ -55,6 +55,8 @@ losses! {
     OldSettings = "old-settings",
     /// Files that the source node lacks are removed from the other nodes.
     RemovedFiles = "removed-files",
+    /// A database server loses settings on which its clients can depend.
+    ServerSettings = "server-settings",
     /// Units run on nodes that do not own the service.
     StrayUnits = "stray-units",
     /// After a reboot, the name of the device can belong to another disk.

@@ -216,6 +216,17 @@ pub struct CopyFigures {
     /// The settings that keep their previous value because a server cannot run with the new one, each with the cause.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub refused_settings: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unused_file: Option<Box<UnusedFile>>,
+}
+
+/// A configuration file of the distribution with lines that the cluster's server does not use.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct UnusedFile {
+    pub path: String,
+    /// What puts them into effect: all access rules for PostgreSQL, and further settings as `name=value` for Redis.
+    pub arguments: Vec<String>,
 }
 
 /// The major version of a server: `[15]`, `[10, 11]`. A copy cannot follow a primary with a higher one.

@@ -40,7 +40,7 @@ pub use checks::{CheckCode, CheckResult, CheckRow, CheckSeverity, CheckState, Pr
 pub use client_checks::{ClientCheckState, ClientCheckStatus, Gap, ProbeStatus, Reaction};
 pub use databases::{
     CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, LocalSetting, Protection, ServerVersion,
-    only_copy_refusal,
+    UnusedFile, only_copy_refusal,
 };
 pub use evidence::{
     ClusterEvidence, FenceEvidence, FenceState, Hazard, LastServed, NodeTrial, ServiceEvidence, UNSERVED_LIMIT_MS,

@@ -4,6 +4,7 @@
 //! The unit is NAME-server.service on Debian, and NAME.service on Enterprise Linux.
 
 mod session;
+mod settings;
 
 use std::io::{self, Read as _};
 use std::net::Ipv4Addr;
@@ -13,6 +14,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 
 pub use self::session::Session;
+pub use self::settings::is_reserved;
 use super::{Contents, entries};
 
 /// The oldest version that can deny single subcommands to a user, and that reports the settings that it refuses.
@@ -22,6 +24,9 @@ const ANSWER_WAIT: Duration = Duration::from_secs(5);
 /// A snapshot without keys has about 100 bytes.
 const EMPTY_BYTES_MAX: u64 = 1024;
 
+/// Configuration files may include each other.
+const INCLUDE_DEPTH_MAX: u8 = 3;
+
 /// One installed server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
@@ -30,7 +35,8 @@ pub struct Layout {
     pub data: PathBuf,
     /// The distribution's unit for this data; `None` for a folder that it does not know.
     pub unit: Option<String>,
-    /// The distribution's configuration.
+    /// The distribution's configuration file, and its text with the included files.
+    pub config_file: PathBuf,
     config: String,
 }
 
@@ -44,13 +50,9 @@ impl Layout {
         if !root.join(format!("usr/bin/{name}-server")).exists() {
             return None;
         }
-        let read = |path: &str| {
-            let bytes = std::fs::read(root.join(path.trim_start_matches('/'))).ok()?;
-            Some(String::from_utf8_lossy(&bytes).into_owned())
-        };
-        let main = read(&format!("etc/{name}/{name}.conf")).or_else(|| read(&format!("etc/{name}.conf")));
-        let expanded = |line: &str| value(line, "include").and_then(read).unwrap_or_else(|| line.to_owned()) + "\n";
-        let config: String = main.unwrap_or_default().lines().map(expanded).collect();
+        let files = [format!("etc/{name}/{name}.conf"), format!("etc/{name}.conf")].map(|file| root.join(file));
+        let config_file = files.into_iter().find(|file| file.exists()).unwrap_or_default();
+        let config = expand(root, &config_file, INCLUDE_DEPTH_MAX);
         let theirs = value(&config, "dir").map(PathBuf::from).filter(|path| path.is_absolute());
         let theirs = theirs.unwrap_or_else(|| root.join("var/lib").join(name));
         let is_installed = |unit: &String| {
@@ -58,8 +60,10 @@ impl Layout {
         };
         let unit = [format!("{name}-server.service"), format!("{name}.service")].into_iter().find(is_installed);
         Some(match directory.filter(|directory| *directory != theirs) {
-            Some(directory) => Self { name, data: directory.to_owned(), unit: None, config: String::new() },
-            None => Self { name, data: theirs, unit, config },
+            Some(directory) => {
+                Self { name, data: directory.to_owned(), unit: None, config_file, config: String::new() }
+            }
+            None => Self { name, data: theirs, unit, config_file, config },
         })
     }
 
@@ -133,6 +137,21 @@ impl Layout {
         };
         tokio::time::timeout(ANSWER_WAIT, asked).await?
     }
+}
+
+/// The text of a configuration file with the files that it includes. Their names can have one `*`.
+fn expand(root: &Path, file: &Path, depth: u8) -> String {
+    let included = |pattern: &str| {
+        let pattern = root.join(pattern.trim_start_matches('/'));
+        let text = pattern.to_string_lossy();
+        let Some((start, end)) = text.split_once('*') else { return expand(root, &pattern, depth - 1) };
+        let mut files = entries(pattern.parent().unwrap_or(root));
+        files.retain(|file| file.to_str().is_some_and(|file| file.starts_with(start) && file.ends_with(end)));
+        files.iter().map(|file| expand(root, file, depth - 1)).collect()
+    };
+    let expanded =
+        |line: &str| value(line, "include").filter(|_| depth > 0).map_or_else(|| format!("{line}\n"), included);
+    String::from_utf8_lossy(&std::fs::read(file).unwrap_or_default()).lines().map(expanded).collect()
 }
 
 /// The value that counts in the text of a configuration, without its quotes.

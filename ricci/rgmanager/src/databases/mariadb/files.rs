@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use machine::atomic_files::off_loop;
 use model::conf::services::databases::Database;
 use node::databases::entries;
-use node::databases::mariadb::{Layout, option, option_name};
+use node::databases::mariadb::{EVENT_SCHEDULER, Layout, option, option_name};
 
 use super::history::standby_id;
 use super::session::literal;
@@ -95,6 +95,8 @@ pub(super) fn objection(name: &str) -> Option<&'static str> {
     let switched = ["skip_", "disable_", "enable_"].iter().find_map(|start| name.strip_prefix(start));
     if name.is_empty() || !name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_') {
         Some("the name is invalid")
+    } else if name == EVENT_SCHEDULER {
+        None
     } else if omits_data(name) {
         Some("every instance must have all data")
     } else {
@@ -259,6 +261,8 @@ impl Files {
         for (name, value) in given.iter().map(|(name, value)| (option_name(name), value.clone())) {
             let is_closed = name == "bind_address" && !value.is_empty() && is_local_only(&value);
             match objection(&name).or(is_closed.then_some(LOCAL_ONLY)) {
+                // Only the primary gets this one, from `events`.
+                None if name == EVENT_SCHEDULER => {}
                 Some(why) => ignored.push(format!("the setting {name} is ignored: {why}")),
                 None => drop(allowed.insert(name, value)),
             }

@@ -6,6 +6,7 @@
 mod accounts;
 mod connection_limit;
 mod copy;
+mod events;
 mod files;
 mod history;
 mod maintenance;
@@ -104,6 +105,7 @@ pub(super) struct Mariadb {
     standby: StandbyMemory,
     primary: PrimaryMemory,
     findings: Findings,
+    events: events::EventMemory,
 }
 
 /// What the running server has already been told, so that it is not repeated at each look.
@@ -226,10 +228,7 @@ impl Mariadb {
         let unmatched = clients.iter().filter(|client| accounts::host(client).is_none());
         faults
             .extend(unmatched.map(|client| format!("MariaDB cannot match the clients {client}; list their addresses")));
-        let scheduler = files.layout.options.get("event_scheduler").map(|value| value.to_lowercase());
-        if matches!(scheduler.as_deref(), Some("on" | "1")) {
-            faults.push("the event scheduler is off, because events would write to replicas".into());
-        }
+        faults.extend(self.events.warning());
         faults.extend(files.unchecked_warning(&ctx.job));
         faults.extend(self.findings.placeholders.iter().flatten().map(|view| {
             format!(
@@ -536,10 +535,14 @@ impl Server for Mariadb {
     async fn steer(&mut self, ctx: &Context) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
         match &ctx.job.role {
-            Role::Standby { source: Some(source), .. } => self.steer_standby(ctx, &files, source).await,
-            Role::Primary { .. } => self.steer_primary(ctx, &files).await,
-            _ => Ok(()),
+            Role::Standby { source: Some(source), .. } => self.steer_standby(ctx, &files, source).await?,
+            Role::Primary { .. } => self.steer_primary(ctx, &files).await?,
+            _ => {}
         }
+        if let Err(why) = Box::pin(self.steer_events(ctx, &files)).await {
+            tracing::warn!("database {}: cannot update its scheduled events: {why}", ctx.job.database.name);
+        }
+        Ok(())
     }
 
     async fn rewind(&mut self, _: &Context, _: &NodeName, _: &Folder) -> DriverResult<()> {

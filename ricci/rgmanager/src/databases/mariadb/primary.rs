@@ -143,6 +143,7 @@ impl Mariadb {
         self.primary.probes = BTreeMap::new();
         self.primary.knows_standbys = true;
         self.primary.waiting = None;
+        self.events = Default::default();
         self.ask(files, &format!("SET GLOBAL server_id = {}", primary_id(ctx.job.term))).await?;
         // A session keeps the server ID with which it began.
         self.end_sessions(files).await?;

@@ -4,9 +4,11 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::Mariadb;
+use node::databases::mariadb::EVENT_SCHEDULER;
+
 use super::copy::PLACEHOLDER;
 use super::files::{Files, Settings, objection};
+use super::{Mariadb, events};
 use crate::databases::DriverResult;
 use crate::databases::server::{Context, local_setting};
 
@@ -42,6 +44,9 @@ impl Mariadb {
             if name == "max_connections"
                 && row.number("value").and_then(|it| files.configured_connections(it)).is_some()
             {
+                continue;
+            }
+            if name == EVENT_SCHEDULER && (value == "ON") == events::are_wanted(&ctx.job, files) {
                 continue;
             }
             if row.text("is_set") != "1" {

@@ -159,6 +159,12 @@ pub(super) fn rules(job: &Job, earlier: &str) -> String {
     for rule in earlier.lines() {
         let _ = writeln!(text, "{}{rule}", if trusts_the_network(rule) { "# " } else { "" });
     }
+    text + &client_rules(job)
+}
+
+/// The last lines of pg_hba.conf.
+pub(super) fn client_rules(job: &Job) -> String {
+    let mut text = String::new();
     for network in job.database.clients.iter().filter_map(|client| network(client)) {
         let _ = writeln!(text, "host all all {network} scram-sha-256");
     }

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use engine::database::Position;
 use model::conf::services::databases::Database;
 use model::ids::NodeName;
+use model::status::UnusedFile;
 use node::databases::redis::{self as installed, Layout, Session};
 use node::databases::{Contents, beside};
 use tokio::net::UnixStream;
@@ -24,7 +25,7 @@ use self::files::{Files, RECORD, write_record};
 use self::position::{PositionRecord, ServerInfo, TITLE, TermRecord};
 use self::settings::{ADMINISTRATOR, Logins, NOBODY, REPLICATOR};
 use super::folder::{self, Folder, text};
-use super::server::{ANSWER_WAIT, Context, FollowAbility, Server, ServerObservation, State};
+use super::server::{ANSWER_WAIT, Context, FollowAbility, Server, ServerObservation, State, local_setting};
 use super::{DriverResult, unit};
 
 /// For loading or saving all data.
@@ -38,6 +39,7 @@ const SYNCED_AFTER: Duration = Duration::from_secs(2);
 /// Redis has no notification for the end of a start.
 const POLL: Duration = Duration::from_millis(5);
 const SLOW_POLL: Duration = Duration::from_millis(200);
+const COMPARE_EVERY: Duration = Duration::from_secs(10);
 
 const FREEZE: &[&str] = &["REPLICAOF", NOBODY[0], NOBODY[1]];
 const LOOK: &[&[&str]] =
@@ -66,6 +68,8 @@ pub(super) struct Redis {
     configured: Option<(BTreeMap<String, String>, Logins)>,
     /// A position that is recorded when it has reached the disk.
     unsynced: Option<(Instant, Position)>,
+    /// When the distribution's file was last compared with the server.
+    compared: Option<Instant>,
 }
 
 impl Redis {
@@ -235,6 +239,21 @@ impl Redis {
         {
             tracing::debug!("{why}");
         }
+    }
+
+    /// The settings in the distribution's file that neither cluster.conf nor the server has.
+    async fn unused_file(&mut self, database: &Database) -> DriverResult<Option<UnusedFile>> {
+        let files = self.files(database).await?;
+        let Some(layout) = Layout::find(database.kind.name(), database.attribute("directory")) else { return Ok(None) };
+        let mut arguments = Vec::new();
+        for (name, value) in layout.own_settings() {
+            if !database.settings.keys().any(|it| it.eq_ignore_ascii_case(&name))
+                && self.ask(&files, &[&["CONFIG", "GET", &name]]).await?.get(1) != Some(&value)
+            {
+                arguments.push(format!("{name}={}", local_setting(&name, &value, false).value));
+            }
+        }
+        Ok((!arguments.is_empty()).then(|| UnusedFile { path: layout.config_file.display().to_string(), arguments }))
     }
 
     /// Replaces the snapshot with the contents of the append-only file.
@@ -420,6 +439,17 @@ impl Server for Redis {
         let mut database = ctx.job.database.clone();
         database.settings.retain(|name, _| replaced.contains(name));
         self.files(&database).await?.accepted(&database).await.1.map_or(Ok(()), Err)
+    }
+
+    async fn steer(&mut self, ctx: &Context) -> DriverResult<()> {
+        if self.compared.is_none_or(|at| at.elapsed() >= COMPARE_EVERY) {
+            self.compared = Some(Instant::now());
+            match self.unused_file(&ctx.job.database).await {
+                Ok(unused) => ctx.reporter.note(|figures| figures.unused_file = unused.map(Box::new)),
+                Err(why) => tracing::debug!("database {}: cannot read its settings: {why}", ctx.job.database.name),
+            }
+        }
+        Ok(())
     }
 
     async fn freeze(&mut self, ctx: &Context) -> DriverResult<Position> {

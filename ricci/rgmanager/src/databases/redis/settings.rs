@@ -28,11 +28,6 @@ const CLIENT_RULES: &str =
 /// The append-only file makes snapshots unnecessary. The backlog spares standbys a full transfer after a failover.
 pub(super) const DEFAULTS: &str = "save \"\"\nrepl-backlog-size 64mb\nrepl-diskless-sync-delay 0\n";
 
-/// Only the cluster sets the names that start with one of these.
-const RESERVED: &str = "aclfile append bind cluster- daemonize dbfilename dir include logfile master min-replicas-max \
-    min-slaves pidfile port primary proc-title rename-command repl-backlog-ttl repl-diskless-load replica-announce \
-    replica-read-only replica-serve replicaof requirepass shutdown- slave supervised tls- unixsocket user";
-
 /// Why a setting would break replication. `name` is in lower case.
 pub(super) fn objection(name: &str, value: &str) -> Option<&'static str> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
@@ -41,9 +36,8 @@ pub(super) fn objection(name: &str, value: &str) -> Option<&'static str> {
             Some("it is invalid")
         }
         "appendfsync" if value.eq_ignore_ascii_case("no") => Some("use everysec or always"),
-        "appendfsync" => None,
         "loadmodule" if !Path::new(value.split(' ').next().unwrap_or_default()).is_file() => Some("no such file"),
-        _ if RESERVED.split(' ').any(|start| name.starts_with(start)) => Some("the cluster sets it"),
+        _ if node::databases::redis::is_reserved(name) => Some("the cluster sets it"),
         _ => None,
     }
 }

@@ -1,6 +1,7 @@
 //! What a node reports before it gets a copy of a database: the bodies of `api::path::COPY_INSPECTION` and
 //! `api::path::COPY_SET_ASIDE`.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use model::ids::NodeName;
@@ -65,6 +66,10 @@ pub struct InstalledServer {
     pub listeners: Vec<Listener>,
     /// What data can depend on: `locale de_DE.utf8`, `extension citext`. Earlier releases do not report it.
     pub provides: Option<Vec<String>>,
+    /// The settings of its configuration that must be in cluster.conf to apply to all instances.
+    pub settings: BTreeMap<String, String>,
+    /// The names of those that a replicated server cannot have.
+    pub unsupported_settings: Vec<String>,
 }
 
 /// What a data folder contains.

@@ -8,7 +8,7 @@ use model::placement::is_allowed;
 use model::sentence;
 
 use super::{Contents, CopyFacts, InstalledServer, Offer, Report};
-use crate::setup::review::{Finding, error, grouped, unchecked, warning};
+use crate::setup::review::{Finding, Loss, error, grouped, loss, unchecked, warning};
 use crate::setup::storage::size_text;
 
 /// Room for the log beside the data.
@@ -131,6 +131,20 @@ fn rival(conf: &Conf, service: &Service, (node, installed): Host<'_>) -> Option<
             sentence!("Remove that service first, or choose other nodes."),
         )
     })
+}
+
+/// What the server of the source has, and would lose in the cluster.
+pub(super) fn of_settings((node, installed): Host<'_>) -> Option<Finding> {
+    let settings = Some(installed.unsupported_settings.join(", ")).filter(|settings| !settings.is_empty())?;
+    Some(loss(
+        Loss::ServerSettings,
+        sentence!(
+            "The server on {node} has settings that a replicated database cannot keep: {settings}",
+            node,
+            settings
+        ),
+        sentence!("Check that no client depends on them, and remove them from the server's configuration file."),
+    ))
 }
 
 /// What the source has and another node lacks. Whether the data uses it shows when the copy runs.

@@ -179,6 +179,7 @@ pub fn review_database(
     findings.sort_by_key(|finding| finding.severity != Severity::Error);
     let mut review = Review { findings, ..Review::default() };
     let Some((first, installed)) = source else { return (review, None) };
+    review.findings.extend(findings::of_settings((first, installed)));
     review.add_units(&hosts);
     let directory = &installed.directory;
     let size = size_text(installed.bytes);
@@ -209,6 +210,10 @@ pub fn review_database(
         ));
     } else if !clients.is_empty() {
         review.change(sentence!("Let clients in {clients} log in with a password", clients));
+    }
+    if !installed.settings.is_empty() {
+        let settings = Vec::from_iter(installed.settings.keys().map(String::as_str)).join(", ");
+        review.change(sentence!("Apply these settings of {first} to all instances: {settings}", first, settings));
     }
     if review.has_errors() {
         return (review, None);
@@ -255,7 +260,9 @@ fn service(wanted: &NewDatabaseSpec, (source, installed): Host<'_>, account: &Ac
         ("database", user),
         ("password", password.as_str()),
     ];
-    let mut resources: Vec<ResourceSpec> = vec![element(databases::ELEMENT, &own)];
+    let setting = |(name, value): (&String, &String)| element(databases::SETTING, &[("name", name), ("value", value)]);
+    let children = installed.settings.iter().map(setting).collect();
+    let mut resources = vec![ResourceSpec { children, ..element(databases::ELEMENT, &own) }];
     resources.extend((!wanted.address.is_empty()).then(|| element("ip", &[("address", &wanted.address)])));
     resources.extend(wanted.probe_port.map(services::probe_port::resource));
     resources.push(element(client_checks::ELEMENT, &login));
