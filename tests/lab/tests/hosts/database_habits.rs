@@ -14,7 +14,7 @@ fn boot(dialect: Dialect, hosts: usize) -> Result<DatabaseCluster> {
 }
 
 /// Waits until `clustat --problems` has this text, or no longer has it. Returns the output.
-fn wait_problem(db: &DatabaseCluster, host: usize, text: &str, is_shown: bool) -> Result<String> {
+pub(crate) fn wait_problem(db: &DatabaseCluster, host: usize, text: &str, is_shown: bool) -> Result<String> {
     let problems = || db.cluster.lab.sh(Endpoint::Host(host), "clustat --problems").map(|said| said.stdout);
     let seen = wait_for(text, db.limit, || problems().ok().filter(|said| said.contains(text) == is_shown));
     db.explained(seen.with_context(|| format!("{:?}", problems())))
