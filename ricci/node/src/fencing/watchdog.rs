@@ -13,6 +13,7 @@ type WatchdogInfo = [u32; 10];
 const GETSUPPORT: Opcode = opcode::read::<WatchdogInfo>(b'W', 0);
 const SETOPTIONS: Opcode = opcode::read::<c_int>(b'W', 4);
 const SETTIMEOUT: Opcode = opcode::read_write::<c_int>(b'W', 6);
+const SETPRETIMEOUT: Opcode = opcode::read_write::<c_int>(b'W', 8);
 
 const DISABLECARD: c_int = 1;
 
@@ -29,6 +30,13 @@ pub fn set_timeout_s(device: &File, seconds: u64) -> io::Result<u64> {
     // SAFETY: the kernel reads and writes one `int`.
     unsafe { ioctl(device, Updater::<SETTIMEOUT, c_int>::new(&mut value)) }?;
     u64::try_from(value).map_err(io::Error::other)
+}
+
+/// Turns off the interrupt that the device raises some time before its timeout.
+pub fn clear_pretimeout(device: &File) -> io::Result<()> {
+    let mut seconds: c_int = 0;
+    // SAFETY: the kernel reads one `int`.
+    Ok(unsafe { ioctl(device, Updater::<SETPRETIMEOUT, c_int>::new(&mut seconds)) }?)
 }
 
 /// Stops the device at once, although another process may still have it open.

@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use model::conf::cluster::watchdog::{ITCO, Settings, TIMEOUT_S};
+use model::conf::cluster::watchdog::{INTEL_AMT, ITCO, Settings, TIMEOUT_S};
 use model::ids::Time;
 use model::sentence;
 use model::sentence::Sentence;
@@ -36,6 +36,8 @@ pub enum UnusableReason {
     SoftdogInVm,
     NoWayOut(PathBuf),
     StopsOnClose(PathBuf),
+    /// Its pretimeout cannot be turned off.
+    Pretimeout(PathBuf),
     /// The path of the file that failed, and the error.
     Failed(PathBuf, String),
 }
@@ -106,6 +108,13 @@ impl UnusableReason {
                 ),
                 other,
             ),
+            Self::Pretimeout(path) => (
+                sentence!(
+                    "{path} has a pretimeout that cannot be turned off, so it could halt a healthy node",
+                    path = shown(path)
+                ),
+                other,
+            ),
             Self::Failed(path, error) => (
                 sentence!("cannot use {path} ({error})", path = shown(path), error = error.clone()),
                 sentence!(
@@ -137,17 +146,16 @@ impl SysfsWatchdog {
         let accepts_softdog = settings.softdog_in_vm || !may_be_virtual(root);
         let found = match path {
             Some(path) => Self::at(root, path).ok_or_else(|| UnusableReason::NotWatchdog(path.to_owned()))?,
-            None => {
-                let names = fs::read_dir(root.join(CLASS)).into_iter().flatten().flatten();
-                let all = names.filter_map(|entry| Self::at(root, &root.join("dev").join(entry.file_name())));
-                all.min_by_key(|one| {
-                    (one.driver == SOFTDOG && !accepts_softdog, one.needs_test, one.driver == SOFTDOG, one.path.clone())
+            None => Self::all(root)
+                .min_by_key(|one| {
+                    let is_softdog = one.driver == SOFTDOG;
+                    let stops_on_close = listed_options(&one.folder).is_some_and(|it| it & MAGIC_CLOSE == 0);
+                    (stops_on_close, is_softdog && !accepts_softdog, one.needs_test, is_softdog, one.path.clone())
                 })
                 .ok_or_else(|| match root.join(CLASS).join("watchdog0") {
                     first if first.exists() && attribute(&first, "identity").is_none() => UnusableReason::NoSysfs,
                     _ => watchdog_drivers::unloaded(root).map_or(UnusableReason::NoDevice, UnusableReason::NoDriver),
-                })?
-            }
+                })?,
         };
         if found.driver == SOFTDOG && !accepts_softdog {
             return Err(watchdog_drivers::unloaded(root).map_or(UnusableReason::SoftdogInVm, UnusableReason::NoDriver));
@@ -163,22 +171,35 @@ impl SysfsWatchdog {
         Some(UnusableReason::Busy(self.path.clone(), watchdog_drivers::holder(root, &self.path)?))
     }
 
+    /// The devices that can reset the machine.
+    pub(super) fn all(root: &Path) -> impl Iterator<Item = Self> {
+        let names = fs::read_dir(root.join(CLASS)).into_iter().flatten().flatten();
+        names.filter_map(move |entry| Self::at(root, &root.join("dev").join(entry.file_name())))
+    }
+
+    /// `None` also for a device that only raises an alarm. Older kernels do not list the options.
     fn at(root: &Path, path: &Path) -> Option<Self> {
         let folder = folder_of(root, path)?;
         let driver = attribute(&folder, "identity")?;
+        if driver == INTEL_AMT || listed_options(&folder).is_some_and(|options| options & ALARM_ONLY != 0) {
+            return None;
+        }
         Some(Self { path: path.to_owned(), needs_test: driver == ITCO && may_be_virtual(root), driver, folder })
     }
 
     /// Sets the timeout of the open device, and returns the longest time to a reset: some devices cannot change their
     /// timeout, and the one of Intel resets only when it expires the second time.
     pub fn prepare(&self, device: &File, timeout_s: u64) -> Result<u64, UnusableReason> {
-        let listed = || u32::from_str_radix(attribute(&self.folder, "options")?.trim_start_matches("0x"), 16).ok();
-        let options = watchdog::options(device).ok().or_else(listed).unwrap_or(0);
+        let options = watchdog::options(device).ok().or_else(|| listed_options(&self.folder)).unwrap_or(0);
         if options & ALARM_ONLY != 0 {
             return Err(UnusableReason::NotWatchdog(self.path.clone()));
         }
         if options & MAGIC_CLOSE == 0 {
             return Err(UnusableReason::StopsOnClose(self.path.clone()));
+        }
+        // hpwdt panics 9 s before its timeout, and the node then hangs.
+        if attribute(&self.folder, "pretimeout").is_some_and(|seconds| seconds != "0") {
+            watchdog::clear_pretimeout(device).map_err(|_| UnusableReason::Pretimeout(self.path.clone()))?;
         }
         let timeout_s = watchdog::set_timeout_s(device, timeout_s).or_else(|error| {
             let fixed = attribute(&self.folder, "timeout").and_then(|text| text.parse().ok());
@@ -216,6 +237,10 @@ fn folder_of(root: &Path, device: &Path) -> Option<PathBuf> {
     }
     let device = device.canonicalize().ok().filter(|device| device.parent() == Some(&root.join("dev")))?;
     Some(root.join(CLASS).join(device.file_name()?))
+}
+
+fn listed_options(folder: &Path) -> Option<u32> {
+    u32::from_str_radix(attribute(folder, "options")?.trim_start_matches("0x"), 16).ok()
 }
 
 fn attribute(folder: &Path, name: &str) -> Option<String> {

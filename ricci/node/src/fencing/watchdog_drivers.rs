@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use machine::process::capture;
 
+use super::watchdog_devices::SysfsWatchdog;
+
 const MODPROBE_WAIT: Duration = Duration::from_secs(20);
 
 /// The beginning of a `modalias` in sysfs, and the driver for it.
@@ -48,7 +50,7 @@ pub async fn load() {
     if let Some(module) = machine::atomic_files::off_loop(|| unloaded(Path::new("/"))).await {
         modprobe(&module.name).await;
     }
-    if entries(Path::new("/sys/class/watchdog")).next().is_none() {
+    if machine::atomic_files::off_loop(|| SysfsWatchdog::all(Path::new("/")).next().is_none()).await {
         modprobe("softdog").await;
     }
 }

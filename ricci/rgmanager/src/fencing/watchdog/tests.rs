@@ -90,7 +90,11 @@ fn hardware_is_preferred_and_softdog_in_a_virtual_machine_needs_acceptance() {
         (true, &[SOFT][..], false, Err("softdog cannot reset a paused")),
         (false, &[][..], true, Err("it has no watchdog")),
         (false, &[("odd", "0x8080")][..], false, Err("turns itself off if rgmanager is killed")),
-        (false, &[("alarm", "0x8580")][..], false, Err("is not a watchdog")),
+        (false, &[("alarm", "0x8580")][..], false, Err("it has no watchdog")),
+        (false, &[("alarm", "0x8580"), HARD][..], false, Ok("i6300ESB timer")),
+        (false, &[("odd", "0x8080"), HARD][..], false, Ok("i6300ESB timer")),
+        // Linux 6.1 does not list the options.
+        (false, &[("iamt_wdt", ""), SOFT][..], false, Ok("Software Watchdog")),
     ] {
         let root = machine(is_virtual, devices);
         let mut watchdog = daemon(&root);
@@ -101,6 +105,19 @@ fn hardware_is_preferred_and_softdog_in_a_virtual_machine_needs_acceptance() {
         assert_eq!(cause.is_some(), expected.is_err());
         assert!(cause.unwrap_or_default().contains(expected.err().unwrap_or_default()), "{devices:?}");
         assert_eq!(watchdog.due().is_some(), expected.is_ok());
+    }
+}
+
+/// A file has no ioctls, so its pretimeout stays.
+#[test]
+fn watchdog_whose_pretimeout_stays_on_is_not_armed() {
+    for (pretimeout, content) in [("0", "."), ("9", ".V")] {
+        let root = machine(false, &[("HPE iLO2+ HW Watchdog Timer", "0x8380")]);
+        std::fs::write(root.path().join("sys/class/watchdog/watchdog0/pretimeout"), pretimeout).unwrap();
+        let mut watchdog = daemon(&root);
+        watchdog.follow(None, Some(&settings(false)), Instant::now()).unwrap();
+        assert_eq!(matches!(watchdog.unfit(), Some(UnusableReason::Pretimeout(_))), pretimeout == "9");
+        assert_eq!(written(&root.path().join("dev/watchdog0")), content);
     }
 }
 

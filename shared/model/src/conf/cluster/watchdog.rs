@@ -37,6 +37,8 @@ const DISCOUNTED_LEASE_MS_MIN: u64 = 3_000;
 /// The driver of Intel's chipsets, which QEMU emulates in every q35 machine. It can take twice its timeout, and before
 /// QEMU 8.0 it never resets the machine.
 pub const ITCO: &str = "iTCO_wdt";
+/// How `mei_wdt` names itself, the driver of machines with Intel vPro. It raises an alarm, and never resets the machine.
+pub const INTEL_AMT: &str = "iamt_wdt";
 
 /// The default `timeout` of corosync-qdevice(8).
 pub const QDEVICE_TIMEOUT_MS: u64 = 10_000;
