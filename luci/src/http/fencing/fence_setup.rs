@@ -9,11 +9,11 @@ use backend::app::configuration::conf::CurrentConf;
 use backend::app::{App, AppError, FieldError, Principal};
 use backend::repo::clusters::Cluster;
 use management::setup::fencing::{self, PowerDevice};
-use management::setup::guest_token::{self, GUEST_TOKEN_MS};
+use management::setup::guest_token;
 use management::setup::platforms::{NodePlatform, PLATFORMS, PlatformRow, add_defaults, proposal};
 use model::agents::sbd;
 use model::conf::cluster::watchdog;
-use model::conf::cluster::without_fencing::{USUAL_TOKEN_MS, set_token};
+use model::conf::cluster::without_fencing::set_token;
 use model::conf::edit::{Attributes, Edit};
 use model::conf::secrets::masking::MASK;
 use model::conf::types::{Conf, Node};
@@ -111,9 +111,10 @@ async fn page(
     let installed =
         if platform.platform == NodePlatform::Switch { power_agents(app, cluster).await? } else { Vec::new() };
     let watchdog = is_watchdog_free(conf).then(|| sent.map_or(has_watchdogs, |fields| fields.checked("watchdog")));
-    let has_guests =
-        [Some(platform), proposed].iter().any(|row| guest_token::has_guests(conf, row.map(|it| it.platform)));
-    let guest_token_cost = has_guests.then(|| guest_token_cost(&known, watchdog == Some(true))).flatten();
+    let adds_hypervisor = guest_token::is_hypervisor(Some(platform.platform));
+    let gets_guest_token = (adds_hypervisor && !conf.has_hypervisors())
+        || (guest_token::is_hypervisor(proposed.map(|it| it.platform)) && !conf.has_fence_methods());
+    let guest_token_cost = gets_guest_token.then(|| guest_token_cost(&known, watchdog == Some(true))).flatten();
     let (shell, head) = frame(app, who, cluster, "fence-devices").await?;
     Ok(FenceSetupPage {
         root: at(cluster, ""),
@@ -121,8 +122,7 @@ async fn page(
         lacks_fencing: !conf.has_fence_methods(),
         without_fencing: choice.fencing == NO_FENCING && !conf.has_fence_methods(),
         waiting_services: Vec::from_iter(conf.services_that_wait_for_fencing().map(|it| it.name.bare())).join(", "),
-        usual_token: conf.has_short_token().then(|| sent.is_none_or(|fields| fields.checked("usual-token"))),
-        guest_token: guest_token_cost.map(|cost| (cost, sent.is_none_or(|fields| fields.checked("guest-token")))),
+        guest_token_cost,
         platform,
         proposed: proposed.map_or("", |row| row.key),
         installed,
@@ -205,15 +205,17 @@ fn boards(conf: &Conf, fields: &Fields) -> Result<Vec<PowerDevice>, AppError> {
 }
 
 /// The devices become the first method of their nodes, and the watchdog the last method of every node.
-fn edits(current: &CurrentConf, fields: &Fields, devices: &[PowerDevice]) -> Result<Vec<Edit>, AppError> {
+fn edits(
+    current: &CurrentConf,
+    fields: &Fields,
+    devices: &[PowerDevice],
+    platform: Option<NodePlatform>,
+) -> Result<Vec<Edit>, AppError> {
     let conf = current.loaded.conf.as_ref();
     let conf = conf.ok_or_else(|| AppError::Conflict("correct the errors in cluster.conf first".into()))?;
     let watchdog = (fields.checked("watchdog") && is_watchdog_free(conf)).then(Attributes::new);
     let mut edits = fencing::edits(&current.loaded.document, devices, watchdog.as_ref());
-    edits.extend((fields.checked("usual-token") && conf.has_short_token()).then(|| set_token(USUAL_TOKEN_MS)));
-    edits.extend(
-        (fields.checked("guest-token") && guest_token::cost(conf).is_some()).then(|| set_token(GUEST_TOKEN_MS)),
-    );
+    edits.extend(guest_token::with_edits_ms(&current.loaded.document, &edits, platform).map(set_token));
     Ok(edits)
 }
 
@@ -288,8 +290,11 @@ pub(in crate::http) async fn save(
         }
         let nodes: Vec<String> = unfenced(conf).map(|node| node.name.to_string()).collect();
         let message = sentence!("fencing of {nodes} set up", nodes = nodes.join(", "));
+        let platform = proposal(Box::pin(app.fence_hardware(&cluster)).await?.values()).map(|row| row.platform);
         let done = app
-            .change_conf(&who, &cluster, fields.base()?, &message, |current| edits(current, &fields, &devices))
+            .change_conf(&who, &cluster, fields.base()?, &message, |current| {
+                edits(current, &fields, &devices, platform)
+            })
             .await?;
         for id in &secrets {
             app.keep_form_secret(&who, &key(id), Some(""));

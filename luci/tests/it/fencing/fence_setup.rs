@@ -103,6 +103,7 @@ async fn guests_are_listed_proposed_by_name_and_need_the_right_to_be_stopped() {
     assert!(stage.browser.submit(FORM, FORM, &with("104")).await.text().contains("VM.PowerMgmt"));
     stage.done(FORM, FORM, &with("103")).await;
     let conf = model::conf::load_view(&stage.conf("node1")).expect("valid");
+    assert_eq!(conf.totem.token_ms, 15_000);
     let device = &conf.nodes[2].methods[0].devices[0];
     assert_eq!(["ip", "plug", "pve_node_auto"].map(|it| device.argument(it)), ["pve1", "103", "1"].map(Some));
     assert_eq!((device.pin(), device.argument("ssl_insecure")), (Some(pin.as_str()), None));

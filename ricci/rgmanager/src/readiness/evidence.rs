@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::{FailoverPrediction, SilentMethods};
 use management::health::diagnosis::facts::NodeFacts;
 use management::health::diagnosis::{hazards, no_heartbeats};
-use management::health::{local_data_hazard, slow_board_hazard};
+use management::health::{fence_hazards, local_data_hazard, slow_board_hazard};
 use model::agents::fence_targets::switches_guests;
 use model::agents::sbd;
 use model::attributes::Values;
@@ -384,6 +384,7 @@ impl EvidenceLedger {
     fn hazards(&self, conf: &Conf) -> Vec<Hazard> {
         let mut all =
             hazards(&Vec::from_iter(self.members.iter().map(|(node, member)| (node.clone(), &*member.facts))));
+        all.extend(fence_hazards(conf));
         let port = fast_detection::heartbeat_port(conf).unwrap_or_default();
         for (node, member) in &self.members {
             let unheard = member.unheard.iter().find(|other| self.members.contains_key(*other));

@@ -81,6 +81,8 @@ pub enum CheckCode {
     LargePacketsLost,
     NoHeartbeats,
     SlowFenceDevice,
+    /// The token timeout is too short for fencing.
+    ShortToken,
     /// A network manager will remove floating IP addresses.
     RemovesAddresses,
     /// Those of other releases.
@@ -164,6 +166,7 @@ const TABLE: [CheckRow; CheckCode::Other as usize + 1] = {
         quiet(row(CheckCode::LargePacketsLost, "large-packets-lost", Hazards, Failed)),
         quiet(row(CheckCode::NoHeartbeats, "no-heartbeats", Hazards, Failed)),
         quiet(row(CheckCode::SlowFenceDevice, "slow-fence-device", FenceQuery, Differs)),
+        row(CheckCode::ShortToken, "short-token", Hazards, Failed),
         quiet(row(CheckCode::RemovesAddresses, "removes-addresses", Hazards, Differs)),
         row(CheckCode::Other, "other", Trial, Failed),
     ]

@@ -36,6 +36,7 @@ mod fast_detection;
 mod faults;
 mod fence_doubts;
 mod fence_logins;
+mod fence_safety;
 mod folder_data;
 mod fresh;
 mod guests;

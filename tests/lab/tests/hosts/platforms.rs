@@ -207,7 +207,7 @@ fn vmware_is_set_up_and_survives_a_power_cut() {
     let setup = |options: &str| fresh.setup(&format!("agent=fence_vmware_rest {login} {options}"));
     fresh.refuses(1, &setup(""), "node1 (esx1), node2 (esx2)");
     let said = fresh.sh(1, &setup("ipport=443 plug=node1,node2"));
-    assert!(said.contains("--settotem token=15000") && said.contains("after about 16 s instead of 3 s"), "{said}");
+    assert!(said.contains("token timeout to 15000 ms") && said.contains("after about 16 s instead of 3 s"), "{said}");
     fresh.add_web();
     fresh.shows(2, "clustat --survival", "If the host of node1 fails, web stays down");
     fresh.lab.power_off(1).unwrap();

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use management::wire::api::{ConfAccepted, ProblemCode, PutConf};
 use model::conf::check::services::{data, without_fencing};
+use model::conf::cluster::fence_token::{self, VersionSource};
 use model::conf::edit::{self, Edit, EditError};
 use model::conf::services::{data_id, start_guards};
 use model::conf::types::Conf;
@@ -126,7 +127,9 @@ impl ConfChange<'_> {
         }
         let edited = data_id::keep(&current.stored.text, &edit(&current)?);
         let edited = start_guards::add(&current.stored.text, &edited);
-        let text = app.seal(self.cluster, &current.stored.text, &edited).await?.text;
+        let raised = fence_token::raise(&current.stored.text, &edited, VersionSource::Edit);
+        let edited = raised.as_ref().map_or(&edited, |it| &it.text);
+        let text = app.seal(self.cluster, &current.stored.text, edited).await?.text;
         let loaded = conf::load(&text);
         let digest = conf::digest(&text);
         // Same rule as on the nodes: existing errors do not block other changes.
@@ -180,6 +183,7 @@ impl ConfChange<'_> {
         let mut warnings = app.new_agent_differences(self.cluster, &current.loaded, &loaded_now).await?;
         warnings.extend(Box::pin(app.missing_programs(self.cluster, &current.loaded, &loaded_now)).await?);
         warnings.extend(fencing_warnings(&current.loaded, &loaded_now));
+        warnings.extend(raised.map(|it| it.note.into()));
         Ok(ChangeOutcome { version: stored.version, missed, warnings, draft: None, still_wrong: wrong_before })
     }
 }

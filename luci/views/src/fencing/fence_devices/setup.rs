@@ -90,10 +90,8 @@ pub struct FenceSetupPage {
     pub without_fencing: bool,
     /// The services that would stay down without fencing.
     pub waiting_services: String,
-    /// Whether the usual token timeout is selected; `None` unless the cluster has the short one.
-    pub usual_token: Option<bool>,
-    /// For virtual machines: what the longer token timeout costs, and whether it is selected.
-    pub guest_token: Option<(Text, bool)>,
+    /// For virtual machines: what their longer token timeout costs.
+    pub guest_token_cost: Option<Text>,
     pub platform: &'static PlatformRow,
     /// The key of the platform that the nodes detect.
     pub proposed: &'static str,

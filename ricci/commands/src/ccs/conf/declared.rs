@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use model::conf::changes::declared;
+use model::conf::cluster::fence_token::{self, VersionSource};
 use model::conf::secrets::masking::MASK;
 use model::conf::secrets::sealed;
 use model::conf::services::{data_id, start_guards};
@@ -59,6 +60,10 @@ fn change(
     keep_references(target, &present, &mut next);
     data_id::keep_in(&present, &mut next);
     start_guards::add_in(&source.text, &mut next);
+    if let Some(raised) = fence_token::raise(&source.text, &next.print(), VersionSource::File) {
+        next = Document::parse(&raised.text).0;
+        crate::terminal::console::complain(&format!("ccs: {}", raised.note));
+    }
     if declared::is_same(&present, &next) {
         return Ok(NO_CHANGE.to_owned());
     }

@@ -12,6 +12,7 @@ use model::conf::changes::diff::line_diff;
 use model::conf::check::is_unfinished;
 use model::conf::check::services::data::{GENERATION, check_data};
 use model::conf::check::services::without_fencing::review_new_risks;
+use model::conf::cluster::fence_token::{self, VersionSource};
 use model::conf::services::without_fencing::REQUIRE_FENCING;
 use model::conf::types::Service;
 use model::conf::{Document, Finding, Severity, digest, drop_known_errors, load, load_view};
@@ -246,6 +247,20 @@ impl Target {
         text: &str,
         terms: WriteOptions,
     ) -> Result<(), CcsError> {
+        let is_deferred = terms.timing == Timing::Defer || (terms.timing == Timing::Default && source.is_deferred);
+        // With -i, a file gets exactly the given edits, as the script of --export needs.
+        let is_exact = terms.ignore && matches!(self, Self::File(_));
+        let made_as = if source.text.is_empty() { VersionSource::File } else { VersionSource::Edit };
+        let present = source.present.as_deref().filter(|_| !is_deferred && !is_exact);
+        let raised = present.and_then(|present| fence_token::raise(present, text, made_as));
+        self.write_unchanged(source, raised.as_ref().map_or(text, |it| &it.text), terms)?;
+        if let Some(raised) = raised {
+            complain(&format!("ccs: {}", raised.note));
+        }
+        Ok(())
+    }
+
+    fn write_unchanged(&mut self, source: &FetchedConf, text: &str, terms: WriteOptions) -> Result<(), CcsError> {
         if terms.timing == Timing::Predict {
             return self.predict(source.present.as_deref().unwrap_or_default(), text, terms);
         }

@@ -1,12 +1,8 @@
 //! What `ccs --setup` says about fencing at its end. It names only options that it would accept. Pure.
 
-use std::time::Duration;
-
-use management::setup::guest_token::{self, GUEST_TOKEN_MS};
 use management::setup::platforms::{self, NodePlatform, PlatformRow};
 use management::wire::api::FenceHardware;
 use model::conf::cluster::watchdog;
-use model::conf::cluster::without_fencing::USUAL_TOKEN_MS;
 use model::conf::types::{Conf, Service};
 use model::ids::NodeName;
 use model::rhel6_text::shell_word;
@@ -45,16 +41,8 @@ impl Machines {
         Ok(if watchdog::allows_two_quorums(conf) { "watchdog=1 witness=HOST" } else { "watchdog=1" })
     }
 
-    /// Proposes a longer token timeout for virtual machines that can be fenced.
-    pub(super) fn guest_advice(&self, conf: &Conf, ccs: &str) -> Option<String> {
-        let has_guests = guest_token::has_guests(conf, self.platform.map(|row| row.platform));
-        let cost = guest_token::cost(conf).filter(|_| has_guests && conf.has_fence_methods())?;
-        Some(format!(
-            "A snapshot or a migration can pause a virtual machine, and a node that pauses for {} s is fenced.\n\
-             To allow {} s, run: {ccs} --settotem token={GUEST_TOKEN_MS}\n{cost}\n",
-            Duration::from_millis(conf.totem.usual_token_ms()).as_secs_f32(),
-            GUEST_TOKEN_MS / 1000
-        ))
+    pub(super) fn platform(&self) -> Option<NodePlatform> {
+        self.platform.map(|row| row.platform)
     }
 
     /// What the fencing of a cluster with several nodes still lacks.
@@ -103,13 +91,6 @@ pub(super) fn waiting_services(conf: &Conf, ccs: &str) -> Vec<String> {
     conf.services_that_wait_for_fencing().map(advice).collect()
 }
 
-/// Proposes the usual token timeout for a cluster that was set up without fencing, and has got it since.
-pub(super) fn token_advice(conf: &Conf, ccs: &str) -> Option<String> {
-    (conf.has_short_token() && conf.has_fence_methods()).then(|| {
-        format!("a node that pauses for half a second is now fenced; run: {ccs} --settotem token={USUAL_TOKEN_MS}")
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use model::conf::edit::apply_all;
@@ -128,7 +109,7 @@ mod tests {
     fn set_up(nodes: &str, runs: &[&str]) -> Document {
         let mut document = new_document("c", &Vec::from_iter(nodes.split(',').map(NodeName::from))).unwrap();
         for options in runs {
-            let edits = fencing_edits(&parse(&format!("c nodes={nodes} {options}")).unwrap(), &document);
+            let edits = fencing_edits(&parse(&format!("c nodes={nodes} {options}")).unwrap(), &document, None);
             apply_all(&mut document, &edits).unwrap();
         }
         document
@@ -162,30 +143,23 @@ mod tests {
     }
 
     #[test]
-    fn no_fencing_shortens_the_token_and_a_later_device_proposes_the_usual_one() {
-        let unfenced = conf("a,b", &["fencing=none", "fencing=NONE"]);
-        assert!(unfenced.totem.token_ms == 500 && token_advice(&unfenced, "ccs").is_none());
-        let fenced = conf("a,b", &["fencing=none", DEVICE]);
-        assert!(token_advice(&fenced, "ccs").unwrap().ends_with("ccs --settotem token=3000"));
-        assert_eq!(token_advice(&conf("a,b", &[DEVICE]), "ccs"), None);
+    fn token_timeout_follows_the_fencing_and_the_platform() {
+        let boards = "agent=fence_ipmilan ip=x,y";
+        for (runs, token_ms) in [
+            (&["fencing=none", "fencing=NONE"][..], 500),
+            (&["fencing=none", boards], 3000),
+            (&["fencing=none", DEVICE], 15_000),
+            (&[boards], 3000),
+            (&[DEVICE], 15_000),
+        ] {
+            assert_eq!(conf("a,b", runs).totem.token_ms, token_ms, "{runs:?}");
+        }
+        let of_guests =
+            fencing_edits(&parse("c nodes=a,b watchdog=1").unwrap(), &set_up("a,b", &[]), Some(NodePlatform::Vmware));
+        assert_eq!(of_guests.last(), Some(&model::conf::cluster::without_fencing::set_token(15_000)));
 
         let own = Document::parse(&set_up("a,b", &[]).print().replace("3000", "8000")).0;
-        assert!(fencing_edits(&parse("c nodes=a,b fencing=none").unwrap(), &own).is_empty());
-    }
-
-    #[test]
-    fn guests_that_can_be_fenced_are_offered_a_longer_token_with_its_cost() {
-        let guests = machines(NodePlatform::Vmware, true);
-        let plain = machines(NodePlatform::Plain, true);
-        let advice = plain.guest_advice(&conf("a,b", &[DEVICE]), "ccs").unwrap();
-        assert!(advice.contains("for 3 s is fenced.\nTo allow 15 s, run: ccs --settotem token=15000\n"), "{advice}");
-        assert!(advice.ends_with("after about 16 s instead of 3 s.\n"), "{advice}");
-        let with_watchdog = conf("a,b,c", &["watchdog=1"]);
-        assert!(guests.guest_advice(&with_watchdog, "ccs").unwrap().contains("waits for the watchdog takes up to"));
-        assert_eq!(plain.guest_advice(&with_watchdog, "ccs"), None);
-        assert_eq!(guests.guest_advice(&conf("a,b", &[]), "ccs"), None, "a pause gets no node fenced");
-        let own = load(&set_up("a,b", &[DEVICE]).print().replace("3000", "8000")).accept().unwrap();
-        assert_eq!(guests.guest_advice(&own, "ccs"), None);
+        assert!(fencing_edits(&parse("c nodes=a,b fencing=none").unwrap(), &own, None).is_empty());
     }
 
     #[test]

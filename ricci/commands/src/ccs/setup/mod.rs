@@ -87,7 +87,7 @@ fn carry_out(options: &Options, wanted: &ClusterSpec, review: &Review) -> Result
     let mut target = Target::Host(nodes.host.clone());
     let source = target.read_without_draft()?;
     let present = Document::parse(&source.text).0;
-    let Some(mut next) = with_fencing(wanted, &target, &present)? else { return Ok(()) };
+    let Some(mut next) = with_fencing(wanted, &target, &present, review.machines.platform())? else { return Ok(()) };
     let secrets = extract_secrets(&nodes.host, &mut next);
     review.remotes.iter().try_for_each(|remote| store_secrets(remote, &secrets))?;
     let version = ConfVersion(edit::version(&present)?.0.saturating_add(1));
@@ -111,10 +111,6 @@ fn summary(wanted: &ClusterSpec, Review { nodes, machines, remotes, .. }: &Revie
         missing.extend(choices::waiting_services(&conf, &ccs));
     } else {
         missing.extend(machines.missing_fencing(&conf));
-    }
-    match machines.guest_advice(&conf, &ccs) {
-        Some(advice) => print(&advice),
-        None => choices::token_advice(&conf, &ccs).iter().for_each(warn),
     }
     // The status shows these only some time after the start of the cluster.
     let causes = diagnosed_causes(remotes);

@@ -1,9 +1,11 @@
 //! What `ccs --setup` finds on the nodes, and what it would change. Changes nothing but the pairing.
 
 use management::health::diagnosis::firewall::advice_for_ricci;
-use management::setup::{fencing, witness};
+use management::setup::platforms::NodePlatform;
+use management::setup::{fencing, guest_token, witness};
 use management::wire::api::NodeReport;
 use model::conf::changes::declared;
+use model::conf::cluster::fence_token::GUEST_TOKEN_MS;
 use model::conf::cluster::watchdog;
 use model::conf::cluster::without_fencing::set_token;
 use model::conf::edit::{Attributes, apply_all};
@@ -38,6 +40,8 @@ pub(super) struct Review {
     pub(super) machines: Machines,
     pub(super) warning: Option<String>,
     changes_fencing: bool,
+    /// The token timeout that the new fencing needs, as a line of `changes`.
+    token_change: Option<String>,
 }
 
 impl Review {
@@ -65,7 +69,7 @@ impl Review {
         let witness = new_witness(wanted, &conf)?;
         let witness_edit = witness.as_deref().and_then(|host| witness::edit(&conf, Some(host)));
         let document = Document::parse(text).0;
-        let edits: Vec<Edit> = witness_edit.into_iter().chain(fencing_edits(wanted, &document)).collect();
+        let edits: Vec<Edit> = witness_edit.into_iter().chain(fencing_edits(wanted, &document, None)).collect();
         let planned = checked(text, &edits)?;
         let mut machines = Vec::new();
         for remote in &remotes {
@@ -75,6 +79,7 @@ impl Review {
                 machines.push((remote.host.as_str().into(), hardware));
             }
         }
+        let machines = Machines::of(&machines);
         let mut warning = None;
         if !wanted.devices.is_empty() {
             let guests = Guests::list(&nodes.host, &wanted.devices);
@@ -88,16 +93,18 @@ impl Review {
             refuse(guests.explain(problems.iter().map(ToString::to_string).collect()))?;
             warning = wanted.slow_device(slowest);
         }
-        let changes_fencing = with_fencing(wanted, &Target::Host(nodes.host.clone()), &document)?.is_some();
+        let next = with_fencing(wanted, &Target::Host(nodes.host.clone()), &document, machines.platform())?;
+        let token_change = next.as_ref().and_then(|next| token_change(&conf, view::read(next).0?));
         Ok(Self {
             remotes,
             nodes,
             first_version: present.is_none().then_some(empty),
             stopped,
             witness,
-            machines: Machines::of(&machines),
+            machines,
             warning,
-            changes_fencing,
+            changes_fencing: next.is_some(),
+            token_change,
         })
     }
 
@@ -121,11 +128,22 @@ impl Review {
         if self.changes_fencing && wanted.watchdog {
             lines.push("make the watchdog the last fence method of every node".to_owned());
         }
+        lines.extend(self.token_change.clone());
         if wanted.without_fencing && (self.changes_fencing || self.first_version.is_some()) {
             lines.push(format!("use no fencing, and a token timeout of {SHORT_TOKEN_MS} ms"));
         }
         wording::changes(&lines.into_iter().map(Into::into).collect::<Vec<_>>())
     }
+}
+
+fn token_change(present: &Conf, mut next: Conf) -> Option<String> {
+    let token_ms = Some(next.totem.usual_token_ms()).filter(|ms| *ms > present.totem.usual_token_ms())?;
+    next.totem = present.totem.clone();
+    let cost = guest_token::cost(&next).filter(|_| token_ms == GUEST_TOKEN_MS).map(|cost| format!(". {cost}"));
+    Some(format!(
+        "set the token timeout to {token_ms} ms, so that a short pause gets no node fenced{}",
+        cost.unwrap_or_default()
+    ))
 }
 
 pub(in crate::ccs) fn refuse(problems: Vec<String>) -> Result<(), CcsError> {
@@ -224,11 +242,14 @@ fn new_witness(wanted: &ClusterSpec, conf: &Conf) -> Result<Option<String>, CcsE
     Ok(witness::edit(conf, Some(&host)).map(|_| host))
 }
 
-pub(super) fn fencing_edits(wanted: &ClusterSpec, document: &Document) -> Vec<Edit> {
+/// `platform`: what the nodes report.
+pub(super) fn fencing_edits(wanted: &ClusterSpec, document: &Document, platform: Option<NodePlatform>) -> Vec<Edit> {
     if wanted.without_fencing {
         return Vec::from_iter(view::read(document).0.and_then(|conf| conf.shorten_token()));
     }
-    fencing::edits(document, &wanted.devices, wanted.watchdog.then(Attributes::new).as_ref())
+    let mut edits = fencing::edits(document, &wanted.devices, wanted.watchdog.then(Attributes::new).as_ref());
+    edits.extend(guest_token::with_edits_ms(document, &edits, platform).map(set_token));
+    edits
 }
 
 /// The configuration with the wanted fencing, or `None` if it has that already.
@@ -236,9 +257,10 @@ pub(super) fn with_fencing(
     wanted: &ClusterSpec,
     target: &Target,
     present: &Document,
+    platform: Option<NodePlatform>,
 ) -> Result<Option<Document>, CcsError> {
     let mut next = present.clone();
-    apply_all(&mut next, &fencing_edits(wanted, present)).map_err(|(_, error)| error)?;
+    apply_all(&mut next, &fencing_edits(wanted, present, platform)).map_err(|(_, error)| error)?;
     keep_references(target, present, &mut next);
     Ok((!declared::is_same(present, &next)).then_some(next))
 }

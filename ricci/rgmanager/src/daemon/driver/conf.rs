@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use engine::{ConfText, Event};
 use model::conf::changes::handover;
+use model::conf::cluster::fence_token::{self, VersionSource};
 use model::conf::cluster::links;
 use model::conf::services::start_guards;
 use model::conf::types::Conf;
@@ -276,6 +277,7 @@ impl Driver {
         let text = self.with_guards(text);
         let done = self.beside.clone();
         let ring_seq = self.connection.ring_seq();
+        let text = self.with_safe_token(text, &origin);
         let asked = self.ask_outside(text.clone());
         self.tasks.spawn(async move {
             let findings = asked.await;
@@ -287,6 +289,14 @@ impl Driver {
                 .send(BackgroundResult::Validated(ValidatedConf { text, origin, despite_agents, findings, reply }))
                 .await;
         });
+    }
+
+    /// For the versions that neither `ccs` nor luci of this release has made.
+    fn with_safe_token(&self, text: String, origin: &str) -> String {
+        let raise = |present: &ConfText| fence_token::raise(&present.text, &text, VersionSource::Edit);
+        let Some(raised) = self.conf.text.as_ref().and_then(raise) else { return text };
+        tracing::warn!("the configuration of {origin}: {}", raised.note);
+        raised.text
     }
 
     pub(super) fn take_validated(&mut self, validated: ValidatedConf) {

@@ -1,0 +1,45 @@
+//! Fencing that would cost a healthy node its power, or leave a failed one running: it is corrected or refused when it is
+//! new, and a problem with one command where it exists.
+
+use anyhow::Result;
+use lab::cluster::{Cluster, ClusterOptions, Fencing};
+
+use crate::advice::{sh, shows};
+
+const TOKEN: &str = "ccs --getconf | grep '<totem'; corosync-cmapctl -g runtime.config.totem.token";
+
+/// Runs the command at the end of the advice for the problem with these words, which must end the problem.
+fn mend(cluster: &Cluster, words: &str) {
+    shows(cluster, 1, "clustat --problems", words);
+    let problems = sh(cluster, 1, "clustat --problems || true");
+    let command = problems.split_once(words).and_then(|(_, rest)| rest.split_once("ccs --")?.1.lines().next());
+    sh(cluster, 1, &format!("ccs --{}", command.unwrap_or_else(|| panic!("no command: {problems}"))));
+    shows(cluster, 1, &format!("clustat --problems | grep -q '{words}' || echo solved"), "solved");
+}
+
+fn without_fencing(hosts: usize, token_ms: u64) -> Result<Cluster> {
+    let cluster = Cluster::boot(ClusterOptions { fencing: Fencing::Absent, token_ms, ..ClusterOptions::web(hosts) })?;
+    cluster.formed()?;
+    Ok(cluster)
+}
+
+#[test]
+fn first_fence_method_raises_the_short_token_however_it_arrives() -> Result<()> {
+    let mut cluster = without_fencing(2, 2000)?;
+    // As an earlier release of luci or ccs sends it.
+    cluster.options.fencing = Fencing::Device;
+    cluster.put_next_conf(1)?;
+    shows(&cluster, 2, TOKEN, "token=\"3000\"/>\nruntime.config.totem.token (u32) = 3000");
+
+    let guest = "ccs --addfencedev host agent=fence_virsh ip=node2 && ccs --addmethod guest node1";
+    shows(&cluster, 1, &format!("{guest} && ccs --addfenceinst host node1 guest plug=a"), "is set to 15000 ms");
+    shows(&cluster, 2, TOKEN, "(u32) = 15000");
+    sh(&cluster, 1, "ccs --getconf | sed s/15000/3000/ >/tmp/outdated && ccs --apply /tmp/outdated");
+    shows(&cluster, 1, TOKEN, "token=\"15000\"");
+
+    // As an upgraded cluster has it.
+    sh(&cluster, 1, "ccs --settotem token=3000 && ccs --setservice web max_restarts=2");
+    mend(&cluster, "A node that pauses for 3000 ms is fenced");
+    shows(&cluster, 2, TOKEN, "(u32) = 15000");
+    Ok(())
+}
