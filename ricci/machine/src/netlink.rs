@@ -34,6 +34,8 @@ const IFA_BROADCAST: u16 = 4;
 const IFA_FLAGS: u16 = 8;
 const IFA_F_SECONDARY: u8 = 0x1;
 const IFA_F_NODAD: u32 = 0x2;
+const IFA_F_DADFAILED: u32 = 0x8;
+const IFA_F_TENTATIVE: u32 = 0x40;
 const IFLA_ADDRESS: u16 = 1;
 const IFLA_IFNAME: u16 = 3;
 const IFLA_LINK: u16 = 5;
@@ -103,6 +105,12 @@ pub struct SavedAddress {
 }
 
 impl SavedAddress {
+    /// Whether the address cannot be used yet, because the kernel is still looking for a duplicate.
+    pub fn is_tentative(&self) -> bool {
+        let flags = self.body.get(2).copied().map(u32::from).unwrap_or_default();
+        flags & (IFA_F_TENTATIVE | IFA_F_DADFAILED | IFA_F_NODAD) == IFA_F_TENTATIVE
+    }
+
     /// Sets the address again, on the link with this index. IPv6 skips the detection of duplicates, during which the
     /// address would not answer for a second or two.
     pub fn restore(&self, index: u32) -> io::Result<()> {

@@ -103,6 +103,12 @@ pub fn hostname() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
+/// The addresses of a node's links, as corosync has got them. Needs no DNS.
+pub fn link_addresses(node: &Node, corosync_dir: &Path) -> Vec<IpAddr> {
+    let addresses = Addresses::read(corosync_dir);
+    links(node).filter_map(|name| addresses.of(name)).collect()
+}
+
 /// The names of a node's links, in order.
 fn links(node: &Node) -> impl Iterator<Item = &str> {
     std::iter::once(node.name.as_str()).chain(node.altname.as_deref())

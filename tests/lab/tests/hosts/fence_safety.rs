@@ -1,10 +1,13 @@
 //! Fencing that would cost a healthy node its power, or leave a failed one running: it is corrected or refused when it is
 //! new, and a problem with one command where it exists.
 
-use anyhow::Result;
-use lab::cluster::{Cluster, ClusterOptions, Fencing};
+use std::time::Duration;
 
-use crate::advice::{sh, shows};
+use anyhow::{Result, ensure};
+use lab::cluster::{Cluster, ClusterOptions, Fencing};
+use lab::{LabOptions, wait_for};
+
+use crate::advice::{SOON, sh, shows};
 
 const TOKEN: &str = "ccs --getconf | grep '<totem'; corosync-cmapctl -g runtime.config.totem.token";
 
@@ -41,5 +44,40 @@ fn first_fence_method_raises_the_short_token_however_it_arrives() -> Result<()> 
     sh(&cluster, 1, "ccs --settotem token=3000 && ccs --setservice web max_restarts=2");
     mend(&cluster, "A node that pauses for 3000 ms is fenced");
     shows(&cluster, 2, TOKEN, "(u32) = 15000");
+    Ok(())
+}
+
+/// `netplan apply` runs `networkctl reconfigure`, which removes the node's own address and sets it again.
+#[test]
+fn reconfigured_ipv6_link_gets_nobody_fenced() -> Result<()> {
+    let cluster = &Cluster::prepare(ClusterOptions { token_ms: 5000, ..ClusterOptions::web(2) }, LabOptions::hosts)?;
+    let networkd = include_str!("networkd.sh").replace("DuplicateAddressDetection=none\n", "");
+    for host in [1, 2] {
+        cluster.lab.put(
+            host,
+            "/etc/systemd/system/rgmanager.service.d/later.conf",
+            "[Unit]\nConditionPathExists=/run/go\n",
+            0o644,
+        )?;
+        cluster.lab.power_on(host)?;
+        // A longer search for duplicates makes up for the longer token timeout.
+        let prepare = format!(
+            "systemctl stop corosync; echo 0 >/proc/sys/net/ipv6/conf/eth0/disable_ipv6; {networkd}
+            until ip address show dev eth0 -tentative | grep -q fd77::; do sleep 0.1; done
+            echo 8 >/proc/sys/net/ipv6/conf/eth0/dad_transmits
+            hosts=$(grep -vE '10.77.0.1[12]' /etc/hosts); printf '%s\\nfd77::11 node1\\nfd77::12 node2\\n' \"$hosts\" >/etc/hosts"
+        );
+        sh(cluster, host, &prepare);
+    }
+    (1..=2).for_each(|host| drop(sh(cluster, host, "touch /run/go; systemctl start --no-block rgmanager")));
+    cluster.formed()?;
+    shows(cluster, 1, "corosync-cfgtool -s", "fd77::11");
+    for host in [1, 2, 1] {
+        sh(cluster, host, "networkctl reconfigure eth0");
+        let fenced = wait_for("fencing", Duration::from_secs(8), || cluster.fencings().ok()?.pop());
+        ensure!(fenced.is_err(), "{fenced:?}\n{}", cluster.log(3 - host));
+        shows(cluster, host, "networkctl list eth0", "configured");
+    }
+    cluster.wait_members(1, &[1, 2], SOON)?;
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! How the driver runs fence agents, for the engine and for operators.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use engine::{Event, FenceId, MethodAttempt};
 use model::conf::cluster::watchdog::allows_two_quorums;
@@ -19,6 +20,7 @@ use crate::fencing::attempt_note::FenceNote;
 use crate::fencing::presence::Ring;
 use crate::fencing::warm_up::{self, LateToken, WarmUp};
 use crate::fencing::{hypervisor, power_on};
+use crate::membership::{link_addresses, ufw};
 
 /// The runs of fence agents.
 pub(super) struct Fencing {
@@ -130,6 +132,17 @@ impl Driver {
         let report =
             move |hosts| drop(done.try_send(BackgroundResult::Hypervisor(Box::new(Event::GuestHostsSeen { hosts }))));
         self.tasks.spawn(hypervisor::watch_hosts(self.options.fence_agents.clone(), confs, report));
+    }
+
+    /// Starts the tasks that keep this node from being fenced without need, and from surviving its fencing.
+    pub(super) fn start_fencing_guards(&mut self) {
+        let me = self.replication.me;
+        let (confs, _) = self.alarms.connect();
+        if self.options.root == Path::new("/") {
+            let corosync_dir = self.options.paths.corosync_dir().to_owned();
+            self.tasks.spawn(link_addresses::run(me, corosync_dir, confs, self.watched.appeared()));
+            self.tasks.spawn(ufw::run());
+        }
     }
 
     /// Called before fencing begins, because some devices accept only one session.

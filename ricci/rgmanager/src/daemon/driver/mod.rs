@@ -386,6 +386,7 @@ impl Driver {
             pauses::TokenReport::Times(times) => drop(late.blocking_send(BackgroundResult::CorosyncTimes(times))),
         });
         self.watch_guest_hosts();
+        self.start_fencing_guards();
         let floating_ips = model::floating_ips::path(&self.options.socket);
         self.tasks.spawn(crate::conf::floating_ips::publish(floating_ips, self.alarms.connect().0));
         // If a watchdog is configured, no service may run without it.
