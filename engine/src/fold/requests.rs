@@ -294,7 +294,7 @@ impl ReplicatedState {
                 ),
                 Some(known) => RequestDisposition::MarkNode(known.id),
             },
-            Command::AcknowledgeFence { node } => match conf.node(node).map(|node| node.id) {
+            Command::AcknowledgeFence { node, .. } => match conf.node(node).map(|node| node.id) {
                 Some(id) if self.lost.contains_key(&id) => RequestDisposition::MarkNode(id),
                 Some(_) => refuse(ResultCode::InvalidOperation, sentence!("{node} is not waiting to be fenced", node)),
                 None => refuse(ResultCode::NodeDead, sentence!("node {name} is not in cluster.conf", name = node)),

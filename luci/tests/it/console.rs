@@ -830,6 +830,15 @@ async fn a_fencing_that_fails_says_why_and_what_to_do_and_nothing_looks_well() {
     assert!(fake.change(|world| world.requests.is_empty()));
     browser.submit(acknowledge, acknowledge, &[("confirmed", "yes"), ("type-name", "node3")]).await;
     assert_eq!(fake.change(|world| world.requests.len()), 1);
+    // Only a refusal offers to force it.
+    fake.change(|world| world.lost_nodes_answer = true);
+    let confirmed = [("confirmed", "yes"), ("type-name", "node3")];
+    let refused = browser.submit(acknowledge, acknowledge, &confirmed).await;
+    let force = "/clusters/alpha/nodes/node3/force-acknowledge-fence";
+    assert!(refused.text().contains("it is still running") && refused.body.contains(force), "{}", refused.body);
+    browser.submit(force, force, &confirmed).await;
+    let last = fake.change(|world| world.requests.pop()).expect("a request").command;
+    assert_eq!(last, model::status::Command::AcknowledgeFence { node: "node3".into(), force: true });
 }
 
 #[tokio::test]

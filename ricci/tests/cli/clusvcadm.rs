@@ -501,7 +501,7 @@ fn an_acknowledgement_needs_the_exact_word() {
         assert_eq!((ran.code, ran.err.as_str()), (0, ""), "{ran:?}");
         assert!(ran.out.ends_with("Continue [NO/absolutely]? Done\n"), "{}", ran.out);
         let commands: Vec<Command> = requests(&rgmanager).into_iter().map(|request| request.command).collect();
-        assert_eq!(commands, [Command::AcknowledgeFence { node: node("node3") }]);
+        assert_eq!(commands, [Command::AcknowledgeFence { node: node("node3"), force: false }]);
     }
     for typed in ["yes\n", "Absolutely\n", " absolutely\n", "\n", ""] {
         let rgmanager = acknowledging();

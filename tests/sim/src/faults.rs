@@ -363,7 +363,7 @@ impl Sim {
     fn draw_acknowledgement(&mut self, on: NodeId) {
         let off: Vec<NodeId> = self.nodes.iter().filter(|(_, node)| !node.power).map(|(&id, _)| id).collect();
         if let Some(&id) = self.rng.pick(&off) {
-            self.request(on, Command::AcknowledgeFence { node: model::ids::NodeName(format!("n{id}")) });
+            self.request(on, Command::AcknowledgeFence { node: model::ids::NodeName(format!("n{id}")), force: false });
         }
     }
 

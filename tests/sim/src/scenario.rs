@@ -612,7 +612,7 @@ fn parse_command(words: &[&str]) -> Result<Command> {
         ["lock"] => Command::Lock,
         ["unlock"] => Command::Unlock,
         ["fence", node] => Command::Fence { node: NodeName::from(node) },
-        ["acknowledge", node] => Command::AcknowledgeFence { node: NodeName::from(node) },
+        ["acknowledge", node] => Command::AcknowledgeFence { node: NodeName::from(node), force: false },
         _ => bail!("unknown command"),
     })
 }

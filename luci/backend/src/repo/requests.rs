@@ -74,7 +74,7 @@ impl Repo {
     pub async fn add_request(&self, request: &StoredRequest) -> Result<()> {
         let node = match &request.command {
             Command::Fence { node }
-            | Command::AcknowledgeFence { node }
+            | Command::AcknowledgeFence { node, .. }
             | Command::Standby { node }
             | Command::Unstandby { node } => Some(node.as_str()),
             _ => None,

@@ -5,6 +5,7 @@ use axum::response::{IntoResponse, Redirect};
 use backend::app::nodes::actions::NodeOrder;
 use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
+use backend::repo::requests::RequestState;
 use futures_util::future::join_all;
 use management::formats::commands;
 use model::ids::NodeName;
@@ -16,10 +17,13 @@ use views::components::confirm::ConfirmPage;
 use crate::http::health::consequences::{consequences, ends_quorum, of_joining};
 use crate::http::health::predictions_panel::spoken;
 use crate::http::layout::error::PageError;
-use crate::http::layout::page::{Page, at, follow, form_shell, go, render, render_refused};
+use crate::http::layout::page::{Page, at, follow, form_shell, go, render, render_refused, snapshot};
 use crate::http::lists::bulk::{Tally, chosen};
 use crate::http::nodes::panels::node_address;
 use crate::http::session::PostedForm;
+
+/// Offered only after the cluster has refused a confirmation, because the node still answers.
+const FORCE_ACKNOWLEDGE: &str = "force-acknowledge-fence";
 
 /// Explains the effect of each action, for its confirmation.
 fn order_words(order: &str, node: &str) -> Option<(Text, Vec<Text>, Text)> {
@@ -75,6 +79,11 @@ fn order_words(order: &str, node: &str) -> Option<(Text, Vec<Text>, Text)> {
             ],
             sentence!("{node} is powered off", node),
         ),
+        FORCE_ACKNOWLEDGE => say(
+            sentence!("Confirm that {node} runs no services", node),
+            &["If the node is still running, its services will run twice and data will be corrupted."],
+            sentence!("Confirm anyway"),
+        ),
         "delete" => say(
             sentence!("Delete {node} from the cluster", node),
             &[
@@ -89,12 +98,17 @@ fn order_words(order: &str, node: &str) -> Option<(Text, Vec<Text>, Text)> {
     }
 }
 
+fn waits_for_fencing(app: &App, cluster: &Cluster, node: &str) -> bool {
+    snapshot(app, cluster).live().is_some_and(|status| status.waits_for_fencing_of.contains(&node.into()))
+}
+
 /// The request for an action, unless the node's ricci carries it out.
 fn request_of(order: &str, node: &str) -> Option<Command> {
     let node = NodeName::from(node);
     Some(match order {
         "fence" => Command::Fence { node },
-        "acknowledge-fence" => Command::AcknowledgeFence { node },
+        "acknowledge-fence" => Command::AcknowledgeFence { node, force: false },
+        FORCE_ACKNOWLEDGE => Command::AcknowledgeFence { node, force: true },
         "standby" => Command::Standby { node },
         "unstandby" => Command::Unstandby { node },
         _ => return None,
@@ -136,7 +150,8 @@ async fn order_page(
         action: format!("{back}/{order}"),
         button,
         danger: !matches!(order, "join" | "unstandby"),
-        type_name: (stops_all || matches!(order, "acknowledge-fence" | "delete")).then(|| node.to_owned()),
+        type_name: (stops_all || matches!(order, "acknowledge-fence" | FORCE_ACKNOWLEDGE | "delete"))
+            .then(|| node.to_owned()),
         base: None,
         hidden: Vec::new(),
         commands: commands_of(order, node),
@@ -165,7 +180,8 @@ pub(crate) async fn order(
     if !is_harmless && !fields.checked("confirmed") {
         return Ok(Redirect::to(&format!("{back}/{order}")).into_response());
     }
-    if (order == "acknowledge-fence" || ends_quorum(&app, &cluster, &node, &order).await)
+    if (matches!(order.as_str(), "acknowledge-fence" | FORCE_ACKNOWLEDGE)
+        || ends_quorum(&app, &cluster, &node, &order).await)
         && let error @ Some(_) = fields.name_error(&node)
     {
         return render_refused(&order_page(&app, who, &cluster, &node, &order, error).await?);
@@ -178,6 +194,12 @@ pub(crate) async fn order(
         return go(&app, &who, &back, "ok", text).await;
     };
     let request = app.request(&who, &cluster, command).await?;
+    if order == "acknowledge-fence"
+        && request.state == RequestState::Refused
+        && waits_for_fencing(&app, &cluster, &node)
+    {
+        return render_refused(&order_page(&app, who, &cluster, &node, FORCE_ACKNOWLEDGE, request.text).await?);
+    }
     follow(&app, &who, &back, &request).await
 }
 

@@ -232,6 +232,8 @@ pub struct World {
     pub searches: usize,
     /// After the fencing of a drill, nothing happens until `World::recover` is called.
     pub recovers_late: bool,
+    /// A confirmation that a node is off needs `force`.
+    pub lost_nodes_answer: bool,
     /// The fence device takes its plug from the argument `port`.
     pub reads_port: bool,
     /// By node.
@@ -635,7 +637,7 @@ impl World {
             Assumption::Request { command: Command::Standby { node } | Command::Fence { node } } => {
                 return self.predict(&Assumption::NodeLost { node: node.clone() }, status);
             }
-            Assumption::Request { command: Command::AcknowledgeFence { node } } => {
+            Assumption::Request { command: Command::AcknowledgeFence { node, .. } } => {
                 let waiting = status.services.iter().filter(|service| service.state == ServiceState::Recoverable);
                 let members = status.nodes.iter().filter(|other| other.online).cycle();
                 changes.extend(waiting.zip(members).map(|(service, to)| PredictedChange {
@@ -700,6 +702,9 @@ impl World {
         let done = |owner| Ok(Outcome { code: ResultCode::Success, owner, text: String::new() });
         if let (Command::Relocate { .. }, Some(text)) = (command, &self.refused_moves) {
             return Err(Refusal { code: ResultCode::Failure, text: text.into() });
+        }
+        if self.lost_nodes_answer && matches!(command, Command::AcknowledgeFence { force: false, .. }) {
+            return Err(Refusal { code: ResultCode::Failure, text: "it is still running".into() });
         }
         let Some(service) = command.service() else {
             match command {

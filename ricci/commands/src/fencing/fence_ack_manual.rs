@@ -12,7 +12,7 @@ use model::status::{Answer, ClusterStatus, Command, Request};
 use crate::VERSION;
 use crate::cluster::client::{ACCEPT_LIMIT, Client, socket_path};
 use crate::command_line::definition::{
-    ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, value, version,
+    ClusterNameKind, CompletionSource, Definition, HELP, Operands, flag, long, value, version,
 };
 use crate::command_line::getopt::{self, Getopt, Item};
 use crate::command_line::similar_names::{ClosestMatch, closest};
@@ -22,6 +22,7 @@ const USAGE: &str = "\
 usage: fence_ack_manual [-n] NODE
     NODE            the node that is powered off
     -O              do not ask for confirmation
+    --force         confirm even if the node still answers
     -V, --version   show the version
     -h, --help      show this help
 ";
@@ -36,6 +37,7 @@ pub const DEFINITION: Definition = Definition {
     options: &[
         value('n', "NODE", CompletionSource::Live(ClusterNameKind::Victims), "the node to confirm"),
         flag('O', "do not ask for confirmation"),
+        long("force", "confirm even if the node still answers"),
         version('V'),
         HELP,
         flag('?', "show this help").hidden(),
@@ -46,6 +48,7 @@ pub const DEFINITION: Definition = Definition {
 struct Options {
     node: NodeName,
     ask: bool,
+    force: bool,
 }
 
 /// Runs the command.
@@ -78,10 +81,12 @@ fn parse(arguments: Vec<String>) -> Result<Options, Result<String, String>> {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let mut nodes = Vec::new();
     let mut ask = true;
+    let mut force = false;
     for item in getopt.by_ref() {
         match item {
             Item::Value(_, name) => nodes.push(name),
             Item::Flag('O') => ask = false,
+            Item::Long("force", _) => force = true,
             Item::Unknown(sentence) => return Err(Err(sentence)),
             Item::Flag('V') | Item::Long("version", _) => return Err(Ok(format!("fence_ack_manual {VERSION}\n"))),
             Item::Flag(_) | Item::Long(..) => return Err(Ok(USAGE.to_owned())),
@@ -89,7 +94,7 @@ fn parse(arguments: Vec<String>) -> Result<Options, Result<String, String>> {
     }
     nodes.extend(getopt.into_operands());
     match &nodes[..] {
-        [node] => Ok(Options { node: NodeName::from(node.as_str()), ask }),
+        [node] => Ok(Options { node: NodeName::from(node.as_str()), ask, force }),
         [] => Err(Err("no node specified".into())),
         _ => Err(Err("only one node is allowed".into())),
     }
@@ -114,7 +119,7 @@ fn acknowledge(options: &Options) -> Result<&'static str, String> {
     let local = status.nodes.iter().find(|node| node.local).map_or("this node", |node| node.name.as_str());
     let request = Request {
         id: RequestId(uuid::Uuid::new_v4().to_string()),
-        command: Command::AcknowledgeFence { node: node.clone() },
+        command: Command::AcknowledgeFence { node: node.clone(), force: options.force },
         origin: format!("{}@{local}", crate::operator()),
     };
     match client.ask(&SocketRequest::Request { request }, ACCEPT_LIMIT) {

@@ -5,6 +5,7 @@ pub mod device_addresses;
 pub mod fence_agents;
 pub mod hypervisor;
 pub mod ipmi_password;
+pub mod lost_node;
 pub mod machines;
 pub mod own_bmc;
 pub mod pinned_agent;

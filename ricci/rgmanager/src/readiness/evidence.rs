@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::{FailoverPrediction, SilentMethods};
-use management::health::diagnosis::facts::NodeFacts;
+use management::health::diagnosis::facts::{NetworkIdentity, NodeFacts};
 use management::health::diagnosis::{hazards, no_heartbeats};
 use management::health::{fence_hazards, local_data_hazard, slow_board_hazard};
 use model::agents::fence_targets::switches_guests;
@@ -92,6 +92,8 @@ pub(crate) struct EvidenceLedger {
     pub(crate) predicted_with: SilentMethods,
     /// Of this node.
     pub(crate) failed_runs: FailedRuns,
+    /// The last one that each node has reported. It outlasts the membership.
+    pub(crate) identities: BTreeMap<NodeName, NetworkIdentity>,
     services: BTreeMap<ServiceName, TrackedService>,
     /// A status with services has been completed before.
     has_begun: bool,

@@ -41,8 +41,12 @@ pub enum Command {
     Unlock,
     /// Fence a node.
     Fence { node: NodeName },
-    /// `fence_ack_manual`: confirm that a node is off.
-    AcknowledgeFence { node: NodeName },
+    /// `fence_ack_manual`: confirm that a node is off. Refused while the node answers on the network, unless forced.
+    AcknowledgeFence {
+        node: NodeName,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        force: bool,
+    },
     /// Move all services away from the node until `Unstandby`. They return afterwards.
     Standby { node: NodeName },
     /// End standby. Services that moved away return.

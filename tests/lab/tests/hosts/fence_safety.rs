@@ -4,12 +4,17 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use lab::cluster::{Cluster, ClusterOptions, Fencing};
-use lab::{LabOptions, wait_for};
+use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
+use lab::{Endpoint, LabOptions, wait_for};
 
 use crate::advice::{SOON, sh, shows};
 
 const TOKEN: &str = "ccs --getconf | grep '<totem'; corosync-cmapctl -g runtime.config.totem.token";
+
+fn refuses(cluster: &Cluster, host: usize, line: &str, words: &str) {
+    let done = cluster.lab.sh(Endpoint::Host(host), line).unwrap();
+    assert!(!done.ok() && done.stderr.contains(words), "{line}: {}{}\n{}", done.stdout, done.stderr, cluster.log(host));
+}
 
 /// Runs the command at the end of the advice for the problem with these words, which must end the problem.
 fn mend(cluster: &Cluster, words: &str) {
@@ -79,5 +84,39 @@ fn reconfigured_ipv6_link_gets_nobody_fenced() -> Result<()> {
         shows(cluster, host, "networkctl list eth0", "configured");
     }
     cluster.wait_members(1, &[1, 2], SOON)?;
+    Ok(())
+}
+
+#[test]
+fn confirmation_is_refused_only_while_the_lost_node_itself_answers() -> Result<()> {
+    let cluster = &without_fencing(2, 5000)?;
+    let confirm = "fence_ack_manual -O node1";
+    let filter = |rules: &str| {
+        let chain = "chain in { type filter hook input priority 0; udp dport 5404-5406 drop;";
+        sh(cluster, 1, &format!("nft 'flush ruleset; table inet test {{ {chain} {rules} }}; }}'"));
+    };
+    shows(cluster, 1, "systemctl start ricci; clusvcadm -r web -m node1", "running on node1");
+    shows(cluster, 2, "clustat --ready --try", "Survives");
+    let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse()?);
+    filter("");
+    shows(cluster, 2, "clustat", "fence_ack_manual node1");
+    refuses(cluster, 2, confirm, "node1 is still running: it answers at 10.77.0.11");
+    filter("icmp type echo-request drop;");
+    refuses(cluster, 2, confirm, "it answers at 10.77.0.11");
+    filter("ip daddr 10.77.0.11 drop;");
+    refuses(cluster, 2, confirm, "it answers at 10.7");
+    filter(&format!("ip daddr != {SERVICE_ADDRESS} drop;"));
+    refuses(cluster, 2, confirm, &format!("it answers at {SERVICE_ADDRESS}. "));
+    watch.finish()?;
+
+    // Another machine takes over the addresses of the dead node, and a firewall rejects connections to a third.
+    cluster.lab.power_off(1)?;
+    let addresses =
+        |verb| format!("for it in 10.77.0.11 {SERVICE_ADDRESS}; do ip address {verb} $it/24 dev eth0; done");
+    cluster.lab.sh_ok(Endpoint::Client, &addresses("add"))?;
+    let reject =
+        "nft 'table inet test { chain out { type filter hook output priority 0; ip daddr 10.79.0.11 reject; }; }'";
+    sh(cluster, 2, &format!("{reject} && ip neighbor flush all && ping -c 1 10.77.0.11 && {confirm}"));
+    cluster.lab.sh_ok(Endpoint::Client, &addresses("del"))?;
     Ok(())
 }

@@ -115,7 +115,7 @@ fn two_hosts_that_confirmed_each_other_off_serve_again_when_an_operator_has_chos
     cluster.lab.partition(&[&[1], &[2]], &[Nic::Ring0]).unwrap();
     for (host, other) in [(1, 2), (2, 1)] {
         shows(&cluster, host, "clustat", &format!("fence_ack_manual node{other}"));
-        sh(&cluster, host, &format!("fence_ack_manual -O node{other}"));
+        sh(&cluster, host, &format!("fence_ack_manual -O --force node{other}"));
         cluster.wait_owner(host, "web", host, SOON).unwrap();
         sh(&cluster, host, &format!("ccs --setservice web max_restarts={host}"));
     }

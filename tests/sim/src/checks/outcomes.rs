@@ -167,7 +167,7 @@ fn cluster_goal(engine: &Engine, command: &Command, actions: &[Action]) -> Optio
         Command::Unlock => !locked,
         Command::Standby { node } => standby.contains(&conf.node(node)?.id),
         Command::Unstandby { node } => !standby.contains(&conf.node(node)?.id),
-        Command::Fence { node } | Command::AcknowledgeFence { node } => actions.iter().any(|action| {
+        Command::Fence { node } | Command::AcknowledgeFence { node, .. } => actions.iter().any(|action| {
             let subject = Subject::Node(node.clone());
             matches!(action, Action::Publish(fact) if fact.kind == FactKind::Fenced && fact.subject == subject)
         }),

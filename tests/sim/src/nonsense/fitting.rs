@@ -430,7 +430,7 @@ impl MessageAdapter<'_> {
                 (*service, *node) = (known, name)
             }
             Command::Fence { node }
-            | Command::AcknowledgeFence { node }
+            | Command::AcknowledgeFence { node, .. }
             | Command::Standby { node }
             | Command::Unstandby { node } => *node = name,
             Command::Lock | Command::Unlock => {}

@@ -133,7 +133,7 @@ pub(crate) fn describe(command: &Command) -> String {
         Command::Fence { node }
         | Command::RebuildCopy { node, .. }
         | Command::DiscardData { node, .. }
-        | Command::AcknowledgeFence { node }
+        | Command::AcknowledgeFence { node, .. }
         | Command::Standby { node }
         | Command::Unstandby { node } => words.push(node.0.clone()),
         _ => {}

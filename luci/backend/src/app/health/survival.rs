@@ -82,7 +82,8 @@ impl App {
         let long_ago = clock::time(clock::now_ms() - QUICK_FENCING_MS);
         let waiting = status.nodes.iter().find(|node| node.fencing.as_ref().is_some_and(|it| it.since < long_ago));
         let Some(node) = waiting.filter(|_| status.quorum.quorate) else { return Arc::default() };
-        let fenced = Assumption::Request { command: Command::AcknowledgeFence { node: node.name.clone() } };
+        let fenced =
+            Assumption::Request { command: Command::AcknowledgeFence { node: node.name.clone(), force: false } };
         let found = self.cached(&self.survival_cache.starts, cluster, status, |app, cluster| async move {
             let changes = app.predict(&cluster, &fenced).await?.what.changes.into_iter();
             let started = changes.filter(|change| change.to.0 == ServiceState::Started);

@@ -239,7 +239,7 @@ impl App {
 pub fn object(command: &Command) -> String {
     match command {
         Command::Fence { node }
-        | Command::AcknowledgeFence { node }
+        | Command::AcknowledgeFence { node, .. }
         | Command::Standby { node }
         | Command::Unstandby { node } => node.to_string(),
         other => other.service().map_or_else(|| "all services".into(), ToString::to_string),

@@ -73,8 +73,8 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
         ),
         post("/api/v1/clusters/{cluster}/nodes/{node}/actions/{action}", OPERATOR, action).doc(
             says(
-                "Run an action on a node: `join`, `leave`, `standby`, `unstandby`, `reboot`, `fence`, or \
-                 `acknowledge-fence` to confirm that the node is off",
+                "Run an action on a node: `join`, `leave`, `standby`, `unstandby`, `reboot`, `fence`, \
+                 `acknowledge-fence` to confirm that the node is off, or `force-acknowledge-fence` if it still answers",
                 202,
             )
             .gives_as::<ActionBody>("Request"),
@@ -187,7 +187,10 @@ async fn action(
     let named = NodeName(node.clone());
     match action.as_str() {
         "fence" => ask(&app, &who, &cluster, Command::Fence { node: named }).await,
-        "acknowledge-fence" => ask(&app, &who, &cluster, Command::AcknowledgeFence { node: named }).await,
+        word @ ("acknowledge-fence" | "force-acknowledge-fence") => {
+            let force = word != "acknowledge-fence";
+            ask(&app, &who, &cluster, Command::AcknowledgeFence { node: named, force }).await
+        }
         "standby" => ask(&app, &who, &cluster, Command::Standby { node: named }).await,
         "unstandby" => ask(&app, &who, &cluster, Command::Unstandby { node: named }).await,
         word => {

@@ -69,7 +69,10 @@ impl Clients {
 impl Driver {
     pub(super) fn take_question(&mut self, question: Question) {
         match question {
-            Question::Request { request, reply } => self.take_request(request, reply),
+            Question::Request { request, reply } => match request.command {
+                Command::AcknowledgeFence { .. } => self.take_confirmation(request, reply),
+                _ => self.take_request(request, reply),
+            },
             Question::Try { reply } => self.try_all(reply),
             Question::TestFiles { service, reply } => self.test_files(&service, reply),
             Question::Await { id, reply } => {

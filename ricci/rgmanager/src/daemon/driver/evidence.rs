@@ -468,7 +468,11 @@ impl Driver {
                 member.failed_runs.extend(text.map(|text| (service, text)));
                 self.status_changes();
             }
-            Message::Facts(facts) => member.facts = facts,
+            Message::Facts(facts) => {
+                let identity = Some(facts.network_identity.clone()).filter(|it| !it.is_empty());
+                member.facts = facts;
+                self.evidence.ledger.identities.extend(identity.map(|it| (from.clone(), it)));
+            }
             Message::Unheard(nodes) => member.unheard = nodes,
             Message::Refresh => {
                 self.files.watch.refresh();

@@ -13,6 +13,7 @@ mod drill;
 mod evidence;
 mod fast_detection;
 mod fence_checks;
+mod fence_confirmations;
 mod fencing;
 mod lost_addresses;
 mod planned_moves;
@@ -187,6 +188,8 @@ enum BackgroundResult {
     WatchdogDue,
     /// A request of `fence_node`.
     Asked(Question),
+    /// The search for a node that an operator has confirmed as off has ended.
+    LostNodeSearched(Box<fence_confirmations::SearchedConfirmation>),
     /// `fence_node` has ended.
     FencedByHand {
         victim: NodeId,
@@ -560,6 +563,7 @@ impl Driver {
             }
             LoopEvent::Beside(BackgroundResult::ClientsUnserved(failure)) => self.take_unserved(failure),
             LoopEvent::Beside(BackgroundResult::Strays(event)) => self.take_stray_event(event),
+            LoopEvent::Beside(BackgroundResult::LostNodeSearched(searched)) => self.take_searched(*searched),
             LoopEvent::Beside(BackgroundResult::WatchdogDue) => self.retry_watchdog(),
             LoopEvent::Beside(BackgroundResult::FoundOff(node)) => self.happen(Event::FoundOff { node }),
             LoopEvent::Beside(BackgroundResult::Power { node, method, power, took }) => {

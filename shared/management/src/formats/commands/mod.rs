@@ -54,7 +54,8 @@ pub fn of_request(command: &Command) -> String {
         Command::Standby { node } => line(["clusvcadm", "--standby", node.as_str()]),
         Command::Unstandby { node } => line(["clusvcadm", "--unstandby", node.as_str()]),
         Command::Fence { node } => line(["fence_node", node.as_str()]),
-        Command::AcknowledgeFence { node } => line(["fence_ack_manual", node.as_str()]),
+        Command::AcknowledgeFence { node, force: false } => line(["fence_ack_manual", node.as_str()]),
+        Command::AcknowledgeFence { node, force: true } => line(["fence_ack_manual", "--force", node.as_str()]),
     }
 }
 

@@ -65,6 +65,22 @@ pub enum PeerAnswer {
     },
 }
 
+/// How other machines recognize a node on its networks.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct NetworkIdentity {
+    /// Without the floating ones.
+    pub addresses: Vec<IpAddr>,
+    /// MAC addresses, as `ip` prints them.
+    pub hardware: Vec<String>,
+}
+
+impl NetworkIdentity {
+    pub fn is_empty(&self) -> bool {
+        self.hardware.is_empty()
+    }
+}
+
 /// The state of one machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -88,6 +104,8 @@ pub struct NodeFacts {
     /// The one with the address of the first link.
     pub interface: Option<Interface>,
     pub own_links: OwnLinks,
+    #[serde(skip_serializing_if = "NetworkIdentity::is_empty")]
+    pub network_identity: NetworkIdentity,
     pub address_removers: Vec<AddressRemover>,
     /// What the node would need for its next boot, to take over a service, or to fence.
     pub lacks: Vec<ProgramProblem>,
