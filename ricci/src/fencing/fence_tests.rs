@@ -110,13 +110,14 @@ pub(crate) async fn hardware() -> Json<FenceHardware> {
     let wait = Duration::from_secs(3);
     let virtualization = capture(program, &[], wait).await;
     let virtualization = virtualization.map(|ended| ended.stdout).unwrap_or_default();
+    let is_guest = node::fencing::guest::is_guest().await;
     let report = off_loop(move || {
         let read = |name| std::fs::read_to_string(format!("/sys/class/dmi/id/{name}")).unwrap_or_default();
         let firmware = ["sys_vendor", "bios_vendor", "bios_version"].map(read).concat();
         let platform =
             platforms::detect(&virtualization, &firmware, board.is_some() || Path::new("/dev/ipmi0").exists());
         let watchdog_problem = node::fencing::watchdog_devices::watchdog_problem(Path::new("/"), &conf::hostname());
-        FenceHardware { board, has_watchdog: watchdog_problem.is_none(), watchdog_problem, platform }
+        FenceHardware { board, has_watchdog: watchdog_problem.is_none(), watchdog_problem, platform, is_guest }
     });
     Json(report.await)
 }

@@ -110,8 +110,10 @@ async fn page(
     let watchdog_problems = problems.map(|[cause, remedy]| (cause.into(), remedy.into())).collect();
     let installed =
         if platform.platform == NodePlatform::Switch { power_agents(app, cluster).await? } else { Vec::new() };
-    let watchdog = is_watchdog_free(conf).then(|| sent.map_or(has_watchdogs, |fields| fields.checked("watchdog")));
     let adds_hypervisor = guest_token::is_hypervisor(Some(platform.platform));
+    // Otherwise the watchdog needs the consent on its own page.
+    let is_safe = has_watchdogs && (adds_hypervisor || hardware.values().all(|it| !it.is_guest));
+    let watchdog = is_watchdog_free(conf).then(|| sent.map_or(is_safe, |fields| fields.checked("watchdog")));
     let gets_guest_token = (adds_hypervisor && !conf.has_hypervisors())
         || (guest_token::is_hypervisor(proposed.map(|it| it.platform)) && !conf.has_fence_methods());
     let guest_token_cost = gets_guest_token.then(|| guest_token_cost(&known, watchdog == Some(true))).flatten();

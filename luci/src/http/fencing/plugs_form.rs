@@ -130,7 +130,7 @@ impl PlugForm {
             .lists
             .iter()
             .zip(&self.plugs)
-            .filter_map(|(list, plug)| Some(FieldError::new(plug.id(), list.missing_right(&plug.value)?)));
+            .filter_map(|(list, plug)| Some(FieldError::new(plug.id(), list.obstacle(&plug.value)?)));
         let chosen = self.lists.iter().zip(&self.nodes).zip(&self.plugs).filter(|_| !sent.checked("untested"));
         let swapped = chosen.filter_map(|((list, node), plug)| swapped_guest(list, &self.nodes, node, &plug.value));
         let wrong = rights.chain(swapped.map(|text| FieldError::new(TEST, text)));

@@ -37,7 +37,7 @@ async fn fence_hardware(State(server): State<Server>) -> Json<FenceHardware> {
     })
 }
 
-/// A hypervisor with a self-signed certificate, whose login cannot stop the fourth guest.
+/// A hypervisor with a self-signed certificate, whose login cannot stop the fourth guest. The HA manager has the fifth.
 async fn guests(Json(query): Json<GuestQuery>) -> Json<GuestList> {
     let pin = format!("sha256//{}=", "k".repeat(43));
     if query.attributes.get("ssl_pin") != Some(&pin) {
@@ -52,8 +52,9 @@ async fn guests(Json(query): Json<GuestQuery>) -> Json<GuestList> {
         name: format!("node{n}"),
         host: Some("pve1".into()),
         missing_right: (n == 4).then(|| "VM.PowerMgmt".into()),
+        ha_resource: (n == 5).then(|| "vm:105".into()),
     };
-    Json(GuestList { guests: (1..=4).map(guest).collect(), ..GuestList::default() })
+    Json(GuestList { guests: (1..=5).map(guest).collect(), ..GuestList::default() })
 }
 
 async fn times(State(server): State<Server>) -> Json<RunningTimes> {

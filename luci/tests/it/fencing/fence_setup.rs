@@ -101,6 +101,7 @@ async fn guests_are_listed_proposed_by_name_and_need_the_right_to_be_stopped() {
     fields.extend([("a-plug-node1", "101"), ("a-plug-node2", "102")]);
     let with = |third| [&fields[..], &[("a-plug-node3", third)]].concat();
     assert!(stage.browser.submit(FORM, FORM, &with("104")).await.text().contains("VM.PowerMgmt"));
+    assert!(stage.browser.submit(FORM, FORM, &with("105")).await.text().contains("ha-manager remove vm:105"));
     stage.done(FORM, FORM, &with("103")).await;
     let conf = model::conf::load_view(&stage.conf("node1")).expect("valid");
     assert_eq!(conf.totem.token_ms, 15_000);

@@ -50,6 +50,7 @@ pub const FENCE_DAEMON: &[Setting] = &[
     setting(OF_FENCE_DAEMON, "require_witness", "Require reboot confirmation"),
     setting(OF_FENCE_DAEMON, "witness_timeout", "Reboot timeout (seconds)"),
     setting(OF_FENCE_DAEMON, "fast_detection", "Fast failure detection"),
+    setting(OF_FENCE_DAEMON, "allow_storage_fencing", "Allow storage fencing with floating IPs"),
 ];
 const OF_TOTEM: &str = "/cluster/totem";
 pub const TOTEM: &[Setting] = &[

@@ -70,7 +70,7 @@ pub struct SbdForm {
     /// The unused disks that all nodes see: ID, size with content, and whether it is selected.
     pub disks: Vec<(String, String, bool)>,
     pub timeout_s: u64,
-    /// Whether softdog is accepted; `None` if no node needs that.
+    /// Whether watchdogs that pause are accepted; `None` if no node needs that.
     pub softdog: Option<bool>,
 }
 
@@ -87,7 +87,7 @@ impl SbdForm {
             let is_selected = entered.map_or_else(|| watched(&disk.id).is_some(), |new| new.disks.contains(&disk.id));
             (disk.id.clone(), details, is_selected)
         });
-        let needs_consent = nodes.iter().filter_map(reported).any(|sbd| sbd.is_virtual && sbd.needs_softdog());
+        let needs_consent = nodes.iter().filter_map(reported).any(|sbd| sbd.is_virtual);
         Self {
             disks: choices.collect(),
             timeout_s: entered.map_or(present_s, |new| new.timeout_s),

@@ -3,6 +3,7 @@
 
 pub mod device_addresses;
 pub mod fence_agents;
+pub mod guest;
 pub mod hypervisor;
 pub mod ipmi_password;
 pub mod lost_node;

@@ -17,7 +17,7 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 
 use crate::corosync::query::{self, NodeLinks};
-use crate::fencing::lost_node;
+use crate::fencing::{guest, lost_node};
 
 /// Time limit of each source.
 pub const LIMIT: Duration = Duration::from_secs(3);
@@ -45,7 +45,8 @@ pub async fn gather(conf: &Conf, node: &Node, address: Option<String>) -> NodeFa
         tokio::join!(Box::pin(boot::started_at_boot(conf, node)), boot::is_cluster_enabled(), Box::pin(network));
     let own = interface.as_ref().map(|it| it.name.as_str());
     let address_removers = Box::pin(network_managers::removers(conf, node, own)).await;
-    let machine = NodeFacts { network_identity: lost_node::own_identity(conf), ..NodeFacts::default() };
+    let is_guest = Box::pin(guest::is_guest()).await;
+    let machine = NodeFacts { is_guest, network_identity: lost_node::own_identity(conf), ..NodeFacts::default() };
     let qdevice = conf.qdevice.as_ref().map(|device| device.host.clone());
     let conf = ConfFile::Usable(Outline { qdevice, ..Outline::default() });
     NodeFacts { conf, address_removers, lacks, starts_at_boot, interface, lose_large_packets, ..machine }

@@ -10,6 +10,7 @@ use management::health::{fence_hazards, local_data_hazard, slow_board_hazard};
 use model::agents::fence_targets::switches_guests;
 use model::agents::sbd;
 use model::attributes::Values;
+use model::conf::cluster::unsafe_fencing::NodeMachines;
 use model::conf::services::start_order;
 use model::conf::services::without_fencing::detects_hanging_owner;
 use model::conf::types::{Conf, FenceMethod, Node, Service};
@@ -94,6 +95,7 @@ pub(crate) struct EvidenceLedger {
     pub(crate) failed_runs: FailedRuns,
     /// The last one that each node has reported. It outlasts the membership.
     pub(crate) identities: BTreeMap<NodeName, NetworkIdentity>,
+    pub(crate) ha_managed: BTreeSet<NodeName>,
     services: BTreeMap<ServiceName, TrackedService>,
     /// A status with services has been completed before.
     has_begun: bool,
@@ -354,12 +356,14 @@ impl EvidenceLedger {
         let needs_fencing = conf.needs_fencing();
         let unprotected = conf.nodes.iter().filter(|it| needs_fencing && conf.nodes.len() > 1 && it.methods.is_empty());
         let unprotected = unprotected.map(|node| node.name.clone()).collect();
+        let has_only_watchdog = |name: &NodeName| conf.node(name).is_some_and(Node::relies_on_watchdog_alone);
         let mut cluster = ClusterEvidence {
             unprotected,
             fencing: Vec::new(),
             accepted,
             tasks,
             hazards: self.hazards(conf),
+            pausing_watchdogs: self.machines().guests.into_iter().filter(has_only_watchdog).collect(),
             needs_no_fencing: !needs_fencing,
             start_alone_ms: conf.start_alone_ms(),
         };
@@ -383,10 +387,15 @@ impl EvidenceLedger {
         status.evidence = Some(Box::new(cluster));
     }
 
+    pub(crate) fn machines(&self) -> NodeMachines {
+        let guests = self.members.iter().filter(|(_, member)| member.facts.is_guest).map(|(node, _)| node.clone());
+        NodeMachines { guests: guests.collect(), ha_managed: self.ha_managed.clone() }
+    }
+
     fn hazards(&self, conf: &Conf) -> Vec<Hazard> {
         let mut all =
             hazards(&Vec::from_iter(self.members.iter().map(|(node, member)| (node.clone(), &*member.facts))));
-        all.extend(fence_hazards(conf));
+        all.extend(fence_hazards(conf, &self.machines()));
         let port = fast_detection::heartbeat_port(conf).unwrap_or_default();
         for (node, member) in &self.members {
             let unheard = member.unheard.iter().find(|other| self.members.contains_key(*other));

@@ -2,13 +2,21 @@
 //! power, and methods that can leave a node running.
 
 use model::conf::cluster::fence_token;
+use model::conf::cluster::unsafe_fencing::{self, NodeMachines, UnsafeFencing};
 use model::conf::types::Conf;
 use model::sentence;
 use model::status::{CheckCode, Hazard};
 
 /// What rgmanager adds to the status.
-pub fn fence_hazards(conf: &Conf) -> Vec<Hazard> {
-    Vec::from_iter(short_token(conf))
+pub fn fence_hazards(conf: &Conf, machines: &NodeMachines) -> Vec<Hazard> {
+    let of_fault = |UnsafeFencing { node, rule, device, cause, advice, .. }| Hazard {
+        code: CheckCode::UnsafeFencing.row().name.to_owned(),
+        node,
+        object: Some(format!("{rule}/{device}")),
+        problem: sentence!("Fencing is unsafe: {cause}.", cause).into(),
+        advice: advice.into(),
+    };
+    unsafe_fencing::find(conf, machines).into_iter().map(of_fault).chain(short_token(conf)).collect()
 }
 
 fn short_token(conf: &Conf) -> Option<Hazard> {

@@ -34,6 +34,10 @@ pub(super) fn survives(status: &ClusterStatus, service: &ServiceStatus) -> Readi
         let check = method.check();
         return ReadinessAnswer { checks: vec![check.clone()], ..ReadinessStatus::No.because(check.text, method.at) };
     }
+    let fenced_owner = service.owner.as_ref().filter(|_| !evidence.skips_fencing);
+    if let Some(check) = fenced_owner.and_then(|node| cluster.unsafe_fencing(node)) {
+        return ReadinessAnswer { checks: vec![check.clone()], ..ReadinessStatus::No.because(check.text, None) };
+    }
     if !evidence.is_predicted {
         return unknown(sentence!("the cluster has not yet predicted what would happen after a failure"));
     }

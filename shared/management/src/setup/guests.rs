@@ -1,6 +1,7 @@
 //! The guests of a hypervisor, and whether its login can fence them.
 
 use model::conf::cluster::qdevice::is_same_host;
+use model::conf::cluster::unsafe_fencing::ha_manager_texts;
 use model::conf::edit::Attributes;
 use model::ids::NodeName;
 use model::sentence;
@@ -44,6 +45,9 @@ pub struct Guest {
     pub host: Option<String>,
     /// The right that the login is known to lack for switching it.
     pub missing_right: Option<String>,
+    /// Its ID in the HA manager of Proxmox VE, if that controls it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ha_resource: Option<String>,
 }
 
 impl Guest {
@@ -64,8 +68,12 @@ impl GuestList {
     }
 
     /// Why the login could query a guest, but not fence it.
-    pub fn missing_right(&self, plug: &str) -> Option<Sentence> {
-        let right = self.guests.iter().find(|guest| guest.plug == plug)?.missing_right.as_ref()?;
+    pub fn obstacle(&self, plug: &str) -> Option<Sentence> {
+        let guest = self.guests.iter().find(|guest| guest.plug == plug)?;
+        if let Some((cause, advice)) = guest.ha_resource.as_deref().map(ha_manager_texts) {
+            return Some(sentence!("{cause}. {advice}", cause, advice));
+        }
+        let right = guest.missing_right.as_ref()?;
         Some(sentence!(
             "the fence device's user account is not allowed to stop guest {plug}; grant it the privilege {right}",
             plug,

@@ -64,6 +64,11 @@ pub fn cuts_access(agent: &str) -> bool {
     fence_target(agent).is_some() && !switches_power(agent) && agent != "fence_ovh"
 }
 
+/// Whether an agent cuts off only the storage of a node, which keeps its network.
+pub fn cuts_only_storage(agent: &str) -> bool {
+    cuts_access(agent) && agent != "fence_ifmib"
+}
+
 /// Agents whose "off" can be a suspended virtual machine, which their "on" resumes.
 const HYPERVISORS: &str = "pve rhevm vbox virsh vmware_rest vmware_soap vmware_vcloud";
 

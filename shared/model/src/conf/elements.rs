@@ -965,6 +965,11 @@ pub const ELEMENTS: &[Element] = &[
                      off.",
             )
             .default("1"),
+            switch(
+                "allow_storage_fencing",
+                "Accept fence methods that only cut a node off from its storage, although a service has a floating \
+                     IP. Dangerous: the fenced node can keep that address.",
+            ),
             unused("override_path", Values::Path, "fence_ack_manual no longer uses this file"),
         ],
     ),

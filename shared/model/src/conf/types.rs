@@ -154,6 +154,9 @@ pub struct FenceDaemon {
     /// `fast_detection="0"`: every failure waits for corosync's timeouts.
     #[serde(default)]
     pub no_fast_detection: bool,
+    /// Accept fence methods that only cut off storage, although services have floating IP addresses. Default off.
+    #[serde(default)]
+    pub allow_storage_fencing: bool,
 }
 
 /// `<clusternode>`.

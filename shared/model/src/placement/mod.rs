@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use crate::conf::services::placement::is_allowed;
 use crate::conf::types::{Conf, Service};
 use crate::ids::NodeId;
 use crate::sentence;
@@ -137,14 +138,6 @@ impl RatingReason {
             Self::KeptElsewhere { .. } => sentence!("the service runs on another node, and failback is off"),
         }
     }
-}
-
-/// Whether the failover domain of a service allows a node, whichever other nodes are online.
-pub fn is_allowed(conf: &Conf, service: &Service, node: NodeId) -> bool {
-    let domain = service.domain.as_ref().and_then(|name| conf.domain(name)).filter(|domain| domain.restricted);
-    domain.is_none_or(|domain| {
-        conf.node_by_id(node).is_some_and(|node| domain.nodes.iter().any(|(name, _)| *name == node.name))
-    })
 }
 
 /// The level of one node for one service.

@@ -83,6 +83,8 @@ pub enum CheckCode {
     SlowFenceDevice,
     /// The token timeout is too short for fencing.
     ShortToken,
+    /// A fence method can succeed while its node keeps running.
+    UnsafeFencing,
     /// A network manager will remove floating IP addresses.
     RemovesAddresses,
     /// Those of other releases.
@@ -167,6 +169,7 @@ const TABLE: [CheckRow; CheckCode::Other as usize + 1] = {
         quiet(row(CheckCode::NoHeartbeats, "no-heartbeats", Hazards, Failed)),
         quiet(row(CheckCode::SlowFenceDevice, "slow-fence-device", FenceQuery, Differs)),
         row(CheckCode::ShortToken, "short-token", Hazards, Failed),
+        row(CheckCode::UnsafeFencing, "unsafe-fencing", Hazards, Failed),
         quiet(row(CheckCode::RemovesAddresses, "removes-addresses", Hazards, Differs)),
         row(CheckCode::Other, "other", Trial, Failed),
     ]

@@ -29,6 +29,9 @@ pub struct ClusterEvidence {
     /// The tasks that hold a claim, or have stopped and left something behind.
     pub tasks: Vec<TaskMark>,
     pub hazards: Vec<Hazard>,
+    /// The virtual machines whose watchdogs the cluster relies on without a hypervisor.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub pausing_watchdogs: Vec<NodeName>,
     /// There are services, and none of them waits for fencing.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub needs_no_fencing: bool,
@@ -189,6 +192,12 @@ impl ClusterEvidence {
         self.fencing.iter().find(|method| method.node == *node && method.works())
     }
 
+    /// Why the fencing of a node can leave it running.
+    pub fn unsafe_fencing(&self, node: &NodeName) -> Option<CheckResult> {
+        let code = CheckCode::UnsafeFencing.row().name;
+        self.hazards.iter().find(|hazard| hazard.node == *node && hazard.code == code).map(Hazard::check)
+    }
+
     pub fn silent_method(&self, node: &NodeName) -> Option<&FenceEvidence> {
         self.fencing.iter().find(|method| method.node == *node && method.state == FenceState::Silent)
     }
@@ -264,6 +273,10 @@ impl ClusterStatus {
                 "{node} hangs while its kernel still responds on the network, which only a client check can detect",
                 node
             ));
+        }
+        let may_pause = |node: &&NodeName| self.evidence.as_ref().is_some_and(|it| it.pausing_watchdogs.contains(node));
+        if let Some(node) = service.owner.as_ref().filter(|_| !evidence.skips_fencing).filter(may_pause) {
+            all.push(sentence!("{node} is only paused, and resumes after the failover", node));
         }
         // A failover goes to the best standby whatever its checks say, and continues only if the start fails there.
         for NodeTrial { node, .. } in evidence.standbys.iter().take_while(|it| it.node != trial.node) {

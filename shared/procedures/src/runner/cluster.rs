@@ -168,7 +168,14 @@ pub(crate) fn edited(text: &str, edits: &[Edit]) -> Result<Document> {
 
 /// The configuration after the edits; fails if they are impossible, or cause errors.
 pub fn check_edits(text: &str, edits: &[Edit]) -> Result<Conf> {
-    Ok(load(&edited(text, edits)?.print()).accept_after(text).map_err(Failure::Findings)?.0)
+    check_next(text, &edited(text, edits)?.print())
+}
+
+/// The configuration `next`; fails if it has errors that `present` does not have.
+pub(crate) fn check_next(present: &str, next: &str) -> Result<Conf> {
+    let mut next = load(next);
+    next.findings.extend(model::conf::check::check_new_fencing(model::conf::load_view(present).as_ref(), &next));
+    Ok(next.accept_after(present).map_err(Failure::Findings)?.0)
 }
 
 /// A point in time at which a wait ends.

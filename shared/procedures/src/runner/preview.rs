@@ -3,12 +3,12 @@
 //! Only rules that nobody can override apply here, so it refuses no task that could succeed. Resource agents are not
 //! queried: they need what the steps prepare.
 
+use model::conf::Document;
 use model::conf::edit::{self, Edit};
-use model::conf::{Document, load};
 use model::ids::ConfVersion;
 use model::{feature, sentence};
 
-use crate::runner::cluster::{Cluster, View, edited, model};
+use crate::runner::cluster::{Cluster, View, check_next, edited, model};
 use crate::runner::failure::{Failure, Result};
 use crate::runner::procedure::AnyProcedure;
 
@@ -52,7 +52,7 @@ impl Preview<'_> {
 }
 
 fn validate(present: &str, next: &str, view: &View) -> Result<()> {
-    let (conf, _) = load(next).accept_after(present).map_err(Failure::Findings)?;
+    let conf = check_next(present, next)?;
     let formed = view.live().filter(|status| status.nodes.iter().any(|node| view.is_member(&node.name)));
     let Some(protocol) = formed.and_then(|status| status.protocol) else { return Ok(()) };
     match feature::missing(&conf, protocol) {

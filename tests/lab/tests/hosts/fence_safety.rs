@@ -10,6 +10,8 @@ use lab::{Endpoint, LabOptions, wait_for};
 use crate::advice::{SOON, sh, shows};
 
 const TOKEN: &str = "ccs --getconf | grep '<totem'; corosync-cmapctl -g runtime.config.totem.token";
+/// The hosts are containers, which stand for physical machines.
+const IN_GUEST: &str = "#!/bin/sh\ncase $* in *--container*) exit 1 ;; *--quiet*) ;; *) echo microsoft ;; esac\n";
 
 fn refuses(cluster: &Cluster, host: usize, line: &str, words: &str) {
     let done = cluster.lab.sh(Endpoint::Host(host), line).unwrap();
@@ -118,5 +120,37 @@ fn confirmation_is_refused_only_while_the_lost_node_itself_answers() -> Result<(
         "nft 'table inet test { chain out { type filter hook output priority 0; ip daddr 10.79.0.11 reject; }; }'";
     sh(cluster, 2, &format!("{reject} && ip neighbor flush all && ping -c 1 10.77.0.11 && {confirm}"));
     cluster.lab.sh_ok(Endpoint::Client, &addresses("del"))?;
+    Ok(())
+}
+
+#[test]
+fn unsafe_methods_are_refused_when_new_and_problems_where_they_exist() -> Result<()> {
+    let options = ClusterOptions { fencing: Fencing::Watchdog, token_ms: 10_000, ..ClusterOptions::web(3) };
+    let cluster = &Cluster::prepare(options, LabOptions::hosts)?;
+    let more = "<fencedevice name='disks' agent='fence_scsi'/><fencedevice name='other' agent='fence_mpath'/>\
+        <fencedevice name='host' agent='fence_virsh' ip='node2' missing_as_off='1'/></fencedevices>";
+    let methods = "<fence><method name='a'><device name='disks'/></method><method name='b'><device name='host' plug='a'/></method>";
+    let conf = cluster.options.conf(1).replace("</fencedevices>", more).replacen("<fence>", methods, 1);
+    for host in 1..=3 {
+        cluster.lab.put(host, "/etc/cluster/cluster.conf", &conf, 0o600)?;
+        cluster.lab.put(host, "/usr/sbin/systemd-detect-virt", IN_GUEST, 0o755)?;
+    }
+    cluster.lab.power_on_all()?;
+    cluster.formed()?;
+    shows(cluster, 1, "echo armed=$(clustat -l | grep -c 'Watchdog of .*timeout')", "armed=3");
+    shows(cluster, 1, "clusvcadm -r web -m node2", "running on node2");
+    shows(cluster, 1, "clustat --ready", "No: Fencing is unsafe: node2 is a virtual machine");
+    sh(cluster, 1, "ccs --setservice web max_restarts=2");
+    let other = "sed \"s/<device name='disks'/<device name='other'/\" /etc/cluster/cluster.conf >/tmp/next";
+    let push = "ccs -f /tmp/next --incversion && ccs -f /tmp/next --setconf";
+    refuses(cluster, 1, &format!("{other} && {push}"), "node1 can keep the floating IP of web");
+
+    mend(cluster, "with missing_as_off reports node1 as off");
+    mend(cluster, "only cuts node1 off from its storage");
+    mend(cluster, "node2 is a virtual machine");
+    shows(cluster, 1, "clustat --ready", "node2 is only paused");
+    refuses(cluster, 1, "ccs --setfencedev host missing_as_off=1", "remove the option missing_as_off");
+    sh(cluster, 1, "ccs --rmwatchdog");
+    refuses(cluster, 1, "ccs --addwatchdog", "ccs --addwatchdog softdog_in_vm=1");
     Ok(())
 }

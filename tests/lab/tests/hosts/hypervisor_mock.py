@@ -10,6 +10,7 @@ Files in the current folder:
   closed-hostN the same, because the host refuses the connection
   stalled-N    the status of nodeN fails, as when its QEMU does not respond
   one-host     all guests are on host1
+  ha-N         the state of nodeN in the HA manager
   audit-only   the user lacks VM.PowerMgmt
 """
 
@@ -62,6 +63,11 @@ def guests_on(host):
     ]
 
 
+def ha_state(guest):
+    file = Path(f"ha-{guest}")
+    return {"hastate": file.read_text().strip()} if file.exists() else {}
+
+
 def is_password(text):
     return text == Path("password").read_text().strip()
 
@@ -78,6 +84,10 @@ def proxmox(path, headers, form):
                 {} if exists("audit-only") else {"VM.PowerMgmt": 1}
             )
             return 200, {f"/vms/{100 + guest}": rights for guest in GUESTS}
+        case ["cluster", "resources"]:
+            return 200, [
+                {"type": "qemu", "vmid": 100 + it} | ha_state(it) for it in GUESTS
+            ]
         case ["nodes"]:
             hosts = [f"host{guest}" for guest in (*GUESTS, 9)]
             return 200, [

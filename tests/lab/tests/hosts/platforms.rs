@@ -202,6 +202,24 @@ fn proxmox_is_explained_set_up_and_survives_a_power_cut() {
 }
 
 #[test]
+fn guest_under_the_ha_manager_is_refused_when_new_and_a_problem_later() {
+    let (fresh, login) = guests(2);
+    let setup = fresh.setup(&format!("agent=fence_pve {login} plug=101,102 ssl_insecure=1"));
+    on_hypervisor(&fresh, "echo started > ha-2");
+    fresh.refuses(1, &setup, "ha-manager remove vm:102");
+    fresh.sh(1, &fresh.setup(""));
+    fresh
+        .sh(1, &format!("ccs --addfencedev pve agent=fence_pve {login} ssl_insecure=1 && ccs --addmethod power node2"));
+    let add = "ccs --addfenceinst pve node2 power plug=102";
+    fresh.refuses(1, add, "ha-manager remove vm:102");
+    on_hypervisor(&fresh, "echo ignored > ha-2");
+    fresh.sh(1, add);
+    on_hypervisor(&fresh, "echo started > ha-2");
+    fresh.sh(1, lab::cluster::RELOAD);
+    fresh.shows(1, "clustat --problems", "ha-manager remove vm:102");
+}
+
+#[test]
 fn vmware_is_set_up_and_survives_a_power_cut() {
     let (fresh, login) = guests(2);
     let setup = |options: &str| fresh.setup(&format!("agent=fence_vmware_rest {login} {options}"));

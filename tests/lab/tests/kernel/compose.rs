@@ -23,7 +23,7 @@ fn application_loses_no_order_with_watchdogs_and_a_witness() {
     let witness = "cluster-witness setup; HOME=/root ccs -h node1 -p westos --setwitness luci";
     let done = cluster.lab.exec_within(SOON, Endpoint::Luci, &["sh", "-ec", witness]).unwrap();
     assert!(done.ok(), "{done:?}");
-    ccs(&cluster, 1, "--addwatchdog timeout=20");
+    ccs(&cluster, 1, "--addwatchdog timeout=20 softdog_in_vm=1");
     let is_armed = || cluster.status(1).filter(|it| it.nodes.iter().all(|node| node.watchdog.is_some()));
     wait_for("armed watchdogs", SOON, is_armed).unwrap();
     shop.explained(shop.start_by_hand(1)).unwrap();

@@ -43,7 +43,7 @@ fn two_nodes_with_a_witness_survive_a_power_cut_and_a_split_without_a_fence_devi
     let cluster = boot(options, |lab| lab.with_console());
     let (lab, _journals) = (&cluster.lab, Journals(&cluster));
     on_witness(&cluster, "cluster-witness setup; HOME=/root ccs -h node1 -p westos --setwitness luci");
-    ccs(&cluster, 1, "--addwatchdog timeout=10");
+    ccs(&cluster, 1, "--addwatchdog timeout=10 softdog_in_vm=1");
     wait_complete(&cluster);
 
     let rows = lab.folder().join("rows");

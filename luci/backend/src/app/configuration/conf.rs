@@ -130,11 +130,12 @@ impl ConfChange<'_> {
         let raised = fence_token::raise(&current.stored.text, &edited, VersionSource::Edit);
         let edited = raised.as_ref().map_or(&edited, |it| &it.text);
         let text = app.seal(self.cluster, &current.stored.text, edited).await?.text;
-        let loaded = conf::load(&text);
+        let mut loaded = conf::load(&text);
         let digest = conf::digest(&text);
         // Same rule as on the nodes: existing errors do not block other changes.
         let wrong_before = errors_of(&loaded.findings).count();
         let loaded_now = loaded.clone();
+        loaded.findings.extend(conf::check::check_new_fencing(current.loaded.conf.as_ref(), &loaded_now));
         let (new, _) = loaded.accept_after(&current.stored.text).map_err(AppError::Findings)?;
         let of_data = data::check_data(&current.loaded, &loaded_now);
         if errors_of(&of_data).next().is_some() {

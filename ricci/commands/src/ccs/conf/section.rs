@@ -165,6 +165,8 @@ fn add_anything(document: &Document, tag: &str, words: &[&str]) -> Result<Docume
 
 /// Sets some attributes of an element; an empty value removes one.
 fn set_anything(document: &Document, location: &str, words: &[&str]) -> Result<Document, CcsError> {
+    // A file without this section has its defaults.
+    let document = &if location == "fence_daemon" { ensure(document, location)?.0 } else { document.clone() };
     let element = locate(document, root(document)?, location)
         .ok_or_else(|| CcsError::new(format!("Unable to find {location}")))?;
     let mut attributes = document.attributes(element).to_vec();

@@ -500,6 +500,7 @@ fn new_errors(text: &str, before: &str) -> Vec<Finding> {
     let before = load(before);
     let mut findings = model::conf::check::check_new_tags(before.conf.as_ref(), &next);
     findings.extend(model::conf::check::check_new_fence_logins(before.conf.as_ref(), &next));
+    findings.extend(model::conf::check::check_new_fencing(before.conf.as_ref(), &next));
     findings.extend(next.findings);
     drop_known_errors(&before.findings, &mut findings);
     findings.retain(|finding| finding.severity == Severity::Error);

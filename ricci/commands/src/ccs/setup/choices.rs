@@ -2,6 +2,7 @@
 
 use management::setup::platforms::{self, NodePlatform, PlatformRow};
 use management::wire::api::FenceHardware;
+use model::conf::cluster::unsafe_fencing::NodeMachines;
 use model::conf::cluster::watchdog;
 use model::conf::types::{Conf, Service};
 use model::ids::NodeName;
@@ -14,12 +15,15 @@ pub(super) struct Machines {
     /// What they seem to be.
     platform: Option<&'static PlatformRow>,
     without_watchdog: Vec<NodeName>,
+    pub(super) known: NodeMachines,
 }
 
 impl Machines {
     pub(super) fn of(nodes: &[(NodeName, FenceHardware)]) -> Self {
         let lacking = nodes.iter().filter(|(_, hardware)| !hardware.has_watchdog);
+        let guests = nodes.iter().filter(|(_, hardware)| hardware.is_guest).map(|(node, _)| node.clone()).collect();
         Self {
+            known: NodeMachines { guests, ..NodeMachines::default() },
             platform: platforms::proposal(nodes.iter().map(|(_, hardware)| hardware)),
             without_watchdog: lacking.map(|(node, _)| node.clone()).collect(),
         }
@@ -33,12 +37,15 @@ impl Machines {
     }
 
     /// `Err`: why `watchdog=1` would be refused.
-    fn watchdog_options(&self, conf: &Conf) -> Result<&'static str, String> {
+    fn watchdog_options(&self, conf: &Conf) -> Result<String, String> {
         if !self.without_watchdog.is_empty() && !watchdog::is_used(conf) {
             let nodes = wording::list(&self.without_watchdog);
             return Err(format!("no usable watchdog was found on {nodes}; see --addwatchdog in ccs(8)"));
         }
-        Ok(if watchdog::allows_two_quorums(conf) { "watchdog=1 witness=HOST" } else { "watchdog=1" })
+        let witness = if watchdog::allows_two_quorums(conf) { " witness=HOST" } else { "" };
+        let may_pause = !self.known.guests.is_empty() && !conf.has_hypervisors();
+        let consent = if may_pause { " softdog_in_vm=1 (a paused node can then run services twice)" } else { "" };
+        Ok(format!("watchdog=1{witness}{consent}"))
     }
 
     pub(super) fn platform(&self) -> Option<NodePlatform> {
@@ -51,7 +58,7 @@ impl Machines {
         if !unfenced.is_empty() {
             let mut choices = vec![
                 format!("a fence device: {}", self.device_options()),
-                format!("the watchdog: {}", self.watchdog_options(conf).map_or_else(|why| why, str::to_owned)),
+                format!("the watchdog: {}", self.watchdog_options(conf).unwrap_or_else(|why| why)),
             ];
             if !conf.has_fence_methods() {
                 choices.push("no fencing, for services without shared data: fencing=none".to_owned());

@@ -78,7 +78,7 @@ impl<'a> Guests<'a> {
         found.map(|text| format!("{text}; give plug= the order of nodes=, or add -i if it is right")).collect()
     }
 
-    /// Adds the causes of failed queries, and the missing rights, which no query reveals.
+    /// Adds the causes of failed queries, and the obstacles that no query reveals.
     pub(super) fn explain(&self, mut problems: Vec<String>) -> Vec<String> {
         let has_failed = !problems.is_empty();
         for (device, list) in &self.0 {
@@ -89,7 +89,7 @@ impl<'a> Guests<'a> {
                 problems.push(format!("the login of {} sees these guests: {labels}", device.name));
             }
             let plugs = device.nodes.iter().filter_map(|(_, own)| own.get("plug"));
-            problems.extend(plugs.filter_map(|plug| list.missing_right(plug)).map(|it| it.text()));
+            problems.extend(plugs.filter_map(|plug| list.obstacle(plug)).map(|it| it.text()));
         }
         problems
     }

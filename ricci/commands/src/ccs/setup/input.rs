@@ -8,7 +8,7 @@ use management::wire::api::FenceHardware;
 use model::agents::fence_names::{is_known_argument, name_of_today};
 use model::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
 use model::agents::metadata::AgentSchema;
-use model::conf::cluster::watchdog::parse_switch;
+use model::conf::cluster::watchdog::{SOFTDOG_IN_VM, parse_switch};
 use model::conf::edit::Attributes;
 use model::ids::NodeName;
 
@@ -16,7 +16,7 @@ use crate::ccs::command_line::options::attributes;
 use crate::ccs::fault::CcsError;
 use crate::command_line::similar_names::suggestion;
 
-const OWN_OPTIONS: [&str; 6] = ["nodes", "agent", "watchdog", "witness", "certificate", "fencing"];
+const OWN_OPTIONS: [&str; 7] = ["nodes", "agent", "watchdog", SOFTDOG_IN_VM, "witness", "certificate", "fencing"];
 /// Devices usually answer within a second or two.
 const SLOW_QUERY: Duration = Duration::from_secs(5);
 
@@ -26,6 +26,8 @@ pub(super) struct ClusterSpec {
     pub(super) nodes: Vec<NodeName>,
     pub(super) devices: Vec<PowerDevice>,
     pub(super) watchdog: bool,
+    /// `softdog_in_vm=1`.
+    pub(super) accepts_pauses: bool,
     pub(super) witness: Option<String>,
     pub(super) certificate: Option<String>,
     /// `fencing=none`.
@@ -56,14 +58,18 @@ impl ClusterSpec {
                 return Err(CcsError::usage(format!("{key}= is given twice")));
             }
         }
-        let [nodes, agent, watchdog, witness, certificate, fencing] = OWN_OPTIONS.map(|name| given.remove(name));
+        let [nodes, agent, watchdog, accepts_pauses, witness, certificate, fencing] =
+            OWN_OPTIONS.map(|name| given.remove(name));
         let nodes = nodes.ok_or_else(|| CcsError::usage("nodes= is missing; list the nodes as nodes=NODE,NODE"))?;
         let nodes: Vec<NodeName> = list("nodes", &nodes)?.into_iter().map(NodeName::from).collect();
         if let Some((_, node)) = nodes.iter().enumerate().find(|(place, node)| nodes[..*place].contains(node)) {
             return Err(CcsError::usage(format!("{node} is listed twice")));
         }
-        let watchdog = watchdog.map_or(Some(false), |text| parse_switch(text.trim()));
-        let watchdog = watchdog.ok_or_else(|| CcsError::usage("watchdog= must be 1 or 0"))?;
+        let watchdog = switch("watchdog", watchdog)?;
+        let accepts_pauses = switch(SOFTDOG_IN_VM, accepts_pauses)?;
+        if accepts_pauses && !watchdog {
+            return Err(CcsError::usage("softdog_in_vm= requires watchdog=1"));
+        }
         if certificate.is_some() && witness.is_none() {
             return Err(CcsError::usage("certificate= requires witness=HOST"));
         }
@@ -79,7 +85,7 @@ impl ClusterSpec {
             (None, Some(key)) => return Err(CcsError::usage(format!("{key}= requires agent=, such as fence_ipmilan"))),
             (None, None) => Vec::new(),
         };
-        Ok(Self { name: name.clone(), nodes, devices, watchdog, witness, certificate, without_fencing })
+        Ok(Self { name: name.clone(), nodes, devices, watchdog, accepts_pauses, witness, certificate, without_fencing })
     }
 
     /// Where the wanted fencing does not suit what a node has. `has_watchdogs`: cluster.conf has their settings already.
@@ -90,7 +96,9 @@ impl ClusterSpec {
         let swapped = others.map(|(other, _)| {
             format!("the address for {other} is that of the BMC in {node}; ip= has the order of nodes=")
         });
-        let lacking = (self.watchdog && !has_watchdogs && !hardware.has_watchdog).then(|| {
+        // With the consent, a virtual machine can always use softdog.
+        let has_watchdog = hardware.has_watchdog || (self.accepts_pauses && hardware.is_guest);
+        let lacking = (self.watchdog && !has_watchdogs && !has_watchdog).then(|| {
             let why = hardware
                 .watchdog_problem
                 .iter()
@@ -101,6 +109,12 @@ impl ClusterSpec {
             )
         });
         swapped.chain(lacking).collect()
+    }
+
+    /// The attributes of the watchdog, if it is wanted.
+    pub(super) fn watchdog_attributes(&self) -> Option<Attributes> {
+        let consent = self.accepts_pauses.then(|| (SOFTDOG_IN_VM.to_owned(), "1".to_owned()));
+        self.watchdog.then(|| Attributes::from_iter(consent))
     }
 
     /// Explains a failed query if an address has a scheme, a port or a path.
@@ -126,6 +140,11 @@ impl ClusterSpec {
             ["password", "password_script", "identity_file"].iter().any(|key| attributes.contains_key(*key));
         attributes.get("username").filter(|_| !has_proof).cloned()
     }
+}
+
+fn switch(key: &str, value: Option<String>) -> Result<bool, CcsError> {
+    let value = value.map_or(Some(false), |text| parse_switch(text.trim()));
+    value.ok_or_else(|| CcsError::usage(format!("{key}= must be 1 or 0")))
 }
 
 fn list<'a>(key: &str, text: &'a str) -> Result<Vec<&'a str>, CcsError> {

@@ -6,9 +6,9 @@ use management::setup::{fencing, guest_token, witness};
 use management::wire::api::NodeReport;
 use model::conf::changes::declared;
 use model::conf::cluster::fence_token::GUEST_TOKEN_MS;
-use model::conf::cluster::watchdog;
 use model::conf::cluster::without_fencing::set_token;
-use model::conf::edit::{Attributes, apply_all};
+use model::conf::cluster::{unsafe_fencing, watchdog};
+use model::conf::edit::apply_all;
 use model::conf::services::without_fencing::SHORT_TOKEN_MS;
 use model::conf::types::{Conf, Node};
 use model::conf::{Document, Edit, Severity, apply, new_document, view};
@@ -26,6 +26,10 @@ use crate::ccs::connection::remote::{NodeConnection, block_on};
 use crate::ccs::connection::target::{Target, host_conf};
 use crate::ccs::fault::CcsError;
 use crate::ccs::wording;
+
+/// For the watchdog of a virtual machine.
+const CONSENT: &str = "add its hypervisor with agent=, or add softdog_in_vm=1 to accept that a paused node can run \
+    services twice when it resumes";
 
 pub(super) struct Review {
     /// The first one, which is also the host, has the key and the latest configuration if any node has.
@@ -80,6 +84,8 @@ impl Review {
             }
         }
         let machines = Machines::of(&machines);
+        let unsafe_methods = unsafe_fencing::check_new(&conf, (&document, &planned), &machines.known);
+        refuse(unsafe_methods.iter().map(|it| format!("{}; {CONSENT}", it.text)).collect())?;
         let mut warning = None;
         if !wanted.devices.is_empty() {
             let guests = Guests::list(&nodes.host, &wanted.devices);
@@ -247,7 +253,7 @@ pub(super) fn fencing_edits(wanted: &ClusterSpec, document: &Document, platform:
     if wanted.without_fencing {
         return Vec::from_iter(view::read(document).0.and_then(|conf| conf.shorten_token()));
     }
-    let mut edits = fencing::edits(document, &wanted.devices, wanted.watchdog.then(Attributes::new).as_ref());
+    let mut edits = fencing::edits(document, &wanted.devices, wanted.watchdog_attributes().as_ref());
     edits.extend(guest_token::with_edits_ms(document, &edits, platform).map(set_token));
     edits
 }

@@ -202,6 +202,7 @@ impl Api {
         let get = |path: &str| self.send(format!("GET /api2/json/{path}"), &cookie, "");
         let hosts = get("nodes").await?;
         let rights = get("access/permissions").await.unwrap_or_default();
+        let resources = get("cluster/resources?type=vm").await.unwrap_or_default();
         let hosts = items(&hosts["data"]).filter(|host| host["status"] != "offline").map(|host| text(&host["node"]));
         let hosts = Vec::from_iter(hosts);
         let mut guests = Vec::new();
@@ -214,7 +215,8 @@ impl Api {
                 // A guest is listed if it has rights of its own or belongs to a pool.
                 let own = rights["data"].get(format!("/vms/{plug}")).or(rights["data"].get("/vms"));
                 let missing_right = own.filter(|own| own.get(POWER_RIGHT).is_none()).map(|_| POWER_RIGHT.to_owned());
-                Guest { plug, name: text(&guest["name"]), host: Some(host.clone()), missing_right }
+                let ha_resource = ha_resource(&resources, &plug);
+                Guest { plug, name: text(&guest["name"]), host: Some(host.clone()), missing_right, ha_resource }
             }));
         }
         visible(guests, user, "VM.Audit, VM.PowerMgmt").map_err(|error| failures.pop().unwrap_or(error))
@@ -239,6 +241,13 @@ impl Api {
         let guests = all?.into_iter().map(|plug| Guest { host: places.remove(&plug), plug, ..Guest::default() });
         visible(guests.collect(), user, "VirtualMachine.Interact.PowerOff, VirtualMachine.Interact.PowerOn")
     }
+}
+
+/// The HA manager passes requests for a guest in the state `ignored` on unchanged.
+fn ha_resource(resources: &Value, plug: &str) -> Option<String> {
+    let guest = items(&resources["data"]).find(|guest| text(&guest["vmid"]) == plug)?;
+    let kind = if guest["type"] == "lxc" { "ct" } else { "vm" };
+    guest["hastate"].as_str().filter(|state| *state != "ignored").map(|_| format!("{kind}:{plug}"))
 }
 
 fn visible(mut guests: Vec<Guest>, user: &str, rights: &str) -> Result<Vec<Guest>, Sentence> {

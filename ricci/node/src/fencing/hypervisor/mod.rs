@@ -35,6 +35,10 @@ pub fn endpoint(device: &FenceInstance) -> Option<(&str, u16)> {
     Some((device.argument("ip")?.trim_matches(['[', ']']), port))
 }
 
+pub fn guest_of<'a>(device: &FenceInstance, list: &'a [Guest]) -> Option<&'a Guest> {
+    list.iter().find(|guest| Some(guest.plug.as_str()) == device.argument("plug"))
+}
+
 pub fn host_of(device: &FenceInstance, list: &[Guest]) -> Option<String> {
-    list.iter().find(|guest| Some(guest.plug.as_str()) == device.argument("plug"))?.host.clone()
+    guest_of(device, list)?.host.clone()
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use engine::{ConfText, Event};
+use futures_util::future::OptionFuture;
 use model::conf::changes::handover;
 use model::conf::cluster::fence_token::{self, VersionSource};
 use model::conf::cluster::links;
@@ -22,6 +23,7 @@ use crate::conf::corosync_reload;
 use crate::conf::writer::DiskResult;
 use crate::control::waiting_clients::ActivatedConf;
 use crate::daemon::log;
+use crate::fencing::unsafe_methods::FencingReview;
 use crate::membership::qdevice;
 use crate::resources::address::probe;
 
@@ -233,6 +235,12 @@ impl Driver {
     fn ask_outside(&self, text: String) -> impl Future<Output = Vec<Finding>> + use<> {
         let present = self.conf.text.clone();
         let places = self.options.places.clone();
+        let review = self.conf.model.clone().map(|present| FencingReview {
+            present,
+            machines: self.evidence.ledger.machines(),
+            local: (self.options.root == std::path::Path::new("/")).then(|| self.own_name()),
+            agents: self.options.fence_agents.clone(),
+        });
         async move {
             let present = present.as_ref().map(|conf| conf.text.as_str());
             let taken = async {
@@ -242,8 +250,9 @@ impl Driver {
                 }
             };
             let validated = validation::validate(&places.ocf_root, &places.secrets, &text, present);
-            let (findings, taken) = tokio::join!(validated, taken);
-            [findings, taken].concat()
+            let of_fencing = OptionFuture::from(review.map(|review| Box::pin(review.refusals(&text))));
+            let (findings, taken, of_fencing) = tokio::join!(validated, taken, of_fencing);
+            [findings, taken, of_fencing.unwrap_or_default()].concat()
         }
     }
 

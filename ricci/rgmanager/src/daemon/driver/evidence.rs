@@ -87,6 +87,8 @@ pub(super) enum EvidenceEvent {
     /// With the IDs of the `Try` that still wait for it.
     Canceled(ServiceName, Vec<String>),
     Gathered(Box<NodeFacts>),
+    /// The guests that the HA manager of Proxmox VE controls.
+    HaManaged(Vec<model::ids::NodeId>),
 }
 
 #[derive(Default)]
@@ -383,6 +385,10 @@ impl Driver {
                     self.status_changes();
                     self.release_held();
                 }
+            }
+            EvidenceEvent::HaManaged(nodes) => {
+                self.evidence.ledger.ha_managed = nodes.into_iter().map(|node| self.name_of(node)).collect();
+                self.evidence.has_news = true;
             }
             EvidenceEvent::Canceled(service, answers) => {
                 self.evidence.running = None;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use engine::{Event, FenceId, MethodAttempt};
+use management::setup::guests::Guest;
 use model::conf::cluster::watchdog::allows_two_quorums;
 use model::conf::types::{FenceInstance, FenceMethod, Node};
 use model::control_socket::FenceOperation;
@@ -13,6 +14,7 @@ use node::fencing::fence_agents::{self, FenceAction, FenceAgents};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
+use super::evidence::EvidenceEvent;
 use super::watchdog::WatchdogTest;
 use super::{BackgroundResult, Driver};
 use crate::fencing::attempt::{Attempt, AttemptOutcome};
@@ -129,9 +131,13 @@ impl Driver {
     pub(super) fn watch_guest_hosts(&mut self) {
         let (confs, _) = self.alarms.connect();
         let done = self.beside.clone();
-        let report =
-            move |hosts| drop(done.try_send(BackgroundResult::Hypervisor(Box::new(Event::GuestHostsSeen { hosts }))));
-        self.tasks.spawn(hypervisor::watch_hosts(self.options.fence_agents.clone(), confs, report));
+        let report = move |guests: &BTreeMap<NodeId, Guest>| {
+            let hosts = guests.iter().filter_map(|(node, guest)| Some((*node, guest.host.clone()?))).collect();
+            drop(done.try_send(BackgroundResult::Hypervisor(Box::new(Event::GuestHostsSeen { hosts }))));
+            let managed = guests.iter().filter(|(_, guest)| guest.ha_resource.is_some()).map(|(node, _)| *node);
+            drop(done.try_send(BackgroundResult::Evidence(EvidenceEvent::HaManaged(managed.collect()))));
+        };
+        self.tasks.spawn(hypervisor::watch_guests(self.options.fence_agents.clone(), confs, report));
     }
 
     /// Starts the tasks that keep this node from being fenced without need, and from surviving its fencing.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use management::setup::guests::Guest;
 use model::conf::types::{Conf, FenceInstance};
 use model::ids::NodeId;
-use node::fencing::hypervisor::{guests, host_of, uses_tls};
+use node::fencing::hypervisor::{guest_of, guests, uses_tls};
 use tokio::sync::watch;
 
 pub(crate) use self::power::guest_power;
@@ -28,21 +28,21 @@ async fn with_secrets(agents: &FenceAgents, device: &FenceInstance) -> FenceInst
 }
 
 /// The guests on the hosts that respond; empty after a failure.
-async fn list(agents: &FenceAgents, device: &FenceInstance) -> Vec<Guest> {
+pub(super) async fn list(agents: &FenceAgents, device: &FenceInstance) -> Vec<Guest> {
     Box::pin(guests(&with_secrets(agents, device).await)).await.and_then(Result::ok).unwrap_or_default()
 }
 
-/// Reports the last known host of each guest until the driver ends.
-pub(crate) async fn watch_hosts(
+/// Reports the last known state of each guest until the driver ends.
+pub(crate) async fn watch_guests(
     agents: FenceAgents,
     mut confs: watch::Receiver<Option<Arc<Conf>>>,
-    report: impl Fn(BTreeMap<NodeId, String>),
+    report: impl Fn(&BTreeMap<NodeId, Guest>),
 ) {
     let devices_of = |conf: &Option<Arc<Conf>>| -> Vec<(NodeId, FenceInstance)> {
         let nodes = conf.iter().flat_map(|conf| &conf.nodes);
         nodes.filter_map(|node| Some((node.id, (*node.hypervisors().first()?).clone()))).collect()
     };
-    let mut hosts = BTreeMap::new();
+    let mut known = BTreeMap::new();
     loop {
         let devices = devices_of(&confs.borrow());
         let mut lists = BTreeMap::new();
@@ -59,12 +59,14 @@ pub(crate) async fn watch_hosts(
                 });
                 lists.insert(device.device.clone(), found);
             }
-            hosts.extend(host_of(device, &lists[&device.device]).map(|host| (*node, host)));
+            // A user of vCenter may see a guest without its host.
+            let guest = guest_of(device, &lists[&device.device]).filter(|guest| guest.host.is_some());
+            known.extend(guest.map(|guest| (*node, guest.clone())));
         }
-        report(hosts.clone());
+        report(&known);
         let pause = if devices.is_empty() { HOSTS_EVERY } else { pause };
         match tokio::time::timeout(pause, confs.wait_for(|conf| devices_of(conf) != devices)).await {
-            Ok(Ok(_)) => hosts.clear(),
+            Ok(Ok(_)) => known.clear(),
             Ok(Err(_)) => return,
             Err(_) => {}
         }

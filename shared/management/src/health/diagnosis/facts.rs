@@ -106,6 +106,9 @@ pub struct NodeFacts {
     pub own_links: OwnLinks,
     #[serde(skip_serializing_if = "NetworkIdentity::is_empty")]
     pub network_identity: NetworkIdentity,
+    /// The node is a virtual machine.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_guest: bool,
     pub address_removers: Vec<AddressRemover>,
     /// What the node would need for its next boot, to take over a service, or to fence.
     pub lacks: Vec<ProgramProblem>,

@@ -16,6 +16,7 @@ use super::{Cause, Cluster, network, word};
 const NO_HEARTBEATS: &str = CheckCode::NoHeartbeats.row().name;
 const SLOW_FENCE_DEVICE: &str = CheckCode::SlowFenceDevice.row().name;
 const SHORT_TOKEN: &str = CheckCode::ShortToken.row().name;
+const UNSAFE_FENCING: &str = CheckCode::UnsafeFencing.row().name;
 pub(super) const LARGE_PACKETS_LOST: &str = CheckCode::LargePacketsLost.row().name;
 
 /// Those of working members. Other nodes have a more urgent cause, unless it is their MTU.
@@ -41,7 +42,7 @@ pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
     for hazard in evidence
         .into_iter()
         .flat_map(|it| &it.hazards)
-        .filter(|it| [NO_HEARTBEATS, SLOW_FENCE_DEVICE, SHORT_TOKEN].contains(&it.code.as_str()))
+        .filter(|it| [NO_HEARTBEATS, SLOW_FENCE_DEVICE, SHORT_TOKEN, UNSAFE_FENCING].contains(&it.code.as_str()))
     {
         let Hazard { code, node, problem, advice, .. } = hazard.clone();
         causes.push(Cause { code, node: Some(node), service: None, problem, advice, command: None, run_on: None });

@@ -37,7 +37,7 @@ pub struct NewSbd {
     /// The IDs of the disks whose data may be erased.
     #[serde(default)]
     pub erase: Vec<String>,
-    /// Accept softdog in virtual machines, although it pauses with the machine.
+    /// Accept the watchdog of a virtual machine, although it pauses with the machine.
     #[serde(default)]
     pub softdog: bool,
 }

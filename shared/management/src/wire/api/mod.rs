@@ -546,6 +546,9 @@ pub struct FenceHardware {
     /// What kind of machine it seems to be.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub platform: Option<NodePlatform>,
+    /// Whether it is a virtual machine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_guest: bool,
 }
 
 /// Fences another node with its watchdog only, as `fence_node -w` does.

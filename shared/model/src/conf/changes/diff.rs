@@ -256,6 +256,8 @@ fn diff_cluster(changes: &mut Changes, old: &Conf, new: &Conf) {
     changes.compare("fence daemon", "witness timeout (s)", &before.witness_timeout_s, &after.witness_timeout_s);
     let fast = (!before.no_fast_detection, !after.no_fast_detection);
     changes.compare_switch("fence daemon", "fast failure detection", fast.0, fast.1);
+    let storage = (before.allow_storage_fencing, after.allow_storage_fencing);
+    changes.compare_switch("fence daemon", "allow storage fencing", storage.0, storage.1);
     changes.compare_switch("rm", "disabled", old.rm.disabled, new.rm.disabled);
     changes.compare_switch("rm", "central processing", old.rm.central_processing, new.rm.central_processing);
     changes.compare_switch("rm", "retry of failed starts", !old.rm.stay_stopped, !new.rm.stay_stopped);

@@ -23,6 +23,7 @@ pub use services::mounts::hides_system_folder;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::LoadedConf;
+use super::cluster::unsafe_fencing::{self, NodeMachines};
 use super::document::{Document, ElementId};
 use super::finding::{ConfLocation, Finding, Severity};
 use super::services::placement::service_elements;
@@ -108,6 +109,12 @@ pub fn check_successor(old: &Conf, new: &LoadedConf) -> Vec<Finding> {
     findings.extend(check_restores(old, new));
     findings.extend(check_new_fence_logins(Some(old), new));
     findings
+}
+
+/// Refuses unsafe fence methods that `old` does not have, as far as cluster.conf shows them.
+pub fn check_new_fencing(old: Option<&Conf>, new: &LoadedConf) -> Vec<Finding> {
+    let Some((old, conf)) = old.zip(new.conf.as_ref()) else { return Vec::new() };
+    unsafe_fencing::check_new(old, (&new.document, conf), &NodeMachines::default())
 }
 
 /// Refuses tags beyond the limits, unless `old` has them. This is no rule of `load`, so that a stored file stays valid.

@@ -8,5 +8,6 @@ pub mod links;
 pub mod logging;
 pub mod network_work;
 pub mod qdevice;
+pub mod unsafe_fencing;
 pub mod watchdog;
 pub mod without_fencing;

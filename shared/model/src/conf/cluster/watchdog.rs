@@ -18,7 +18,8 @@ pub const NAME: &str = "watchdog";
 pub const DEVICE: &str = "device";
 /// Attribute: seconds from the last keepalive to the reset.
 pub const TIMEOUT: &str = "timeout";
-/// Attribute: `1` accepts softdog in a virtual machine, where it pauses with the machine.
+/// Attribute: `1` accepts a watchdog that pauses with its virtual machine: softdog, or any watchdog of a guest whose
+/// hypervisor is no fence device. Members of release 0.6.0 reject attributes with other names.
 pub const SOFTDOG_IN_VM: &str = "softdog_in_vm";
 
 /// The default of `timeout`.
@@ -57,7 +58,7 @@ pub const METADATA: &str = r#"<?xml version="1.0" ?>
 <parameter name="timeout" unique="0" required="0"><content type="second" default="5"/>
 <shortdesc lang="en">Seconds from the last keepalive to the reset</shortdesc></parameter>
 <parameter name="softdog_in_vm" unique="0" required="0"><content type="boolean"/>
-<shortdesc lang="en">Accept softdog in a virtual machine, although it pauses with the machine</shortdesc></parameter>
+<shortdesc lang="en">Accept the watchdog of a virtual machine, although it pauses with the machine</shortdesc></parameter>
 </parameters>
 <actions><action name="reboot"/><action name="status"/><action name="metadata"/></actions>
 </resource-agent>

@@ -10,7 +10,7 @@ use crate::agents::mapping::is_true;
 use crate::conf::cluster::connectivity::words;
 use crate::conf::document::{Document, ElementId};
 use crate::conf::types::{Conf, Node, Service};
-use crate::ids::ServiceName;
+use crate::ids::{NodeId, ServiceName};
 use crate::sentence;
 use crate::sentence::Sentence;
 
@@ -316,6 +316,14 @@ impl Conf {
     pub fn placement_rules(&self) -> Vec<PlacementRule> {
         self.list_rules().chain(self.services.iter().flat_map(Service::condition_rules)).collect()
     }
+}
+
+/// Whether the failover domain of a service allows a node, whichever other nodes are online.
+pub fn is_allowed(conf: &Conf, service: &Service, node: NodeId) -> bool {
+    let domain = service.domain.as_ref().and_then(|name| conf.domain(name)).filter(|domain| domain.restricted);
+    domain.is_none_or(|domain| {
+        conf.node_by_id(node).is_some_and(|node| domain.nodes.iter().any(|(name, _)| *name == node.name))
+    })
 }
 
 #[cfg(test)]

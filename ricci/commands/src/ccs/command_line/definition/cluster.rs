@@ -166,7 +166,7 @@ pub(super) const FENCING: Topic = Topic {
             )
             .examples(&["pdu node2 power plug=2"]),
         long("nounfence", "with --addfenceinst: do not add an unfence device")
-            .examples(&["ccs --addfenceinst san node2 power --nounfence"]),
+            .examples(&["ccs --addfenceinst san node1 power --nounfence"]),
         long_value("rmfenceinst", "DEVICE", DEVICE, "remove a fence device from a method")
             .then("NODE METHOD")
             .examples(&["pdu node1 power"]),
@@ -250,6 +250,7 @@ const SETUP: &[Key] = &[
     key("username", "USER", "The login of the fence device."),
     key("password", "PASSWORD", "It is stored outside of cluster.conf.").by_default("ccs asks"),
     key("watchdog", "1|0", "Make the watchdog the last fence method. Two nodes need a witness.").by_default("0"),
+    key("softdog_in_vm", "1|0", "As for --addwatchdog.").by_default("0"),
     key("witness", "HOST", "A machine outside the cluster with the package cluster-witness."),
     key("certificate", "FILE", "As for --setwitness."),
     key("fencing", "none", "Instead of agent and watchdog. Only services with require_fencing=0 fail over."),
@@ -263,11 +264,11 @@ const ADDFENCEDEV: &[Key] = &[key("agent", "AGENT", "The program that operates t
 const ADDWATCHDOG: &[Key] = &[
     key("device", "PATH", "The watchdog.").by_default("one in hardware, else softdog"),
     key("timeout", "SECONDS", "From the last keepalive to the reset, 3 to 600.").by_default("5"),
-    key("softdog_in_vm", "1|0", "Accept softdog in a virtual machine.").by_default("0"),
+    key("softdog_in_vm", "1|0", "Accept that the watchdog of a virtual machine pauses with it.").by_default("0"),
 ];
 
 const ADDSBD: &[Key] = &[
     key("timeout", "SECONDS", "Of the watchdog. Fencing takes twice as long.").by_default("15"),
     key("erase", "DISK,...", "Erase these disks although they contain data."),
-    key("softdog", "1|0", "Accept softdog in virtual machines.").by_default("0"),
+    key("softdog", "1|0", "Accept that the watchdog of a virtual machine pauses with it.").by_default("0"),
 ];

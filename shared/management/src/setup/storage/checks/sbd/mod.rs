@@ -8,7 +8,7 @@ use crate::setup::storage::facts::StorageByNode;
 use crate::setup::storage::sbd::{NAME, NewSbd, NodeSbd, SIZE_BYTES_MIN, SLOT_NAME_MAX, SbdDisk, msgwait_s};
 use crate::setup::storage::{NodeFacts, NodeStorage};
 use model::agents::sbd::{AGENT, SbdUse};
-use model::conf::cluster::watchdog::ITCO;
+use model::conf::cluster::watchdog::{INTEL_AMT, ITCO};
 use model::conf::types::Conf;
 use model::ids::NodeName;
 use model::sentence;
@@ -36,7 +36,8 @@ pub(super) fn check_new(new: &NewSbd, known: &StorageByNode<'_>, conf: &Conf) ->
         ));
     }
     for &(node, storage) in known {
-        findings.extend(check_node(new, node, storage, &paths));
+        findings.extend(check_node(node, storage, &paths));
+        findings.extend(storage.sbd.as_ref().and_then(|sbd| check_watchdog(new, node, sbd, conf)));
     }
     for id in &new.disks {
         findings.extend(check_shared_disk(new, id, known, present.is_some()));
@@ -82,7 +83,7 @@ fn check_settings(new: &NewSbd, conf: &Conf) -> Vec<Finding> {
     findings
 }
 
-fn check_node(new: &NewSbd, node: &NodeName, storage: &NodeStorage, paths: &[&str]) -> Vec<Finding> {
+fn check_node(node: &NodeName, storage: &NodeStorage, paths: &[&str]) -> Vec<Finding> {
     let Some(sbd) = &storage.sbd else {
         let remedy = sentence!("Upgrade ricci on {node}, then try again.", node);
         return vec![error(Some(node), sentence!("SBD needs a newer ricci on {node}", node), remedy)];
@@ -99,20 +100,26 @@ fn check_node(new: &NewSbd, node: &NodeName, storage: &NodeStorage, paths: &[&st
             sentence!("Run systemctl disable sbd on {node}, and reboot the node.", node),
         ));
     }
-    if sbd.needs_softdog() && sbd.is_virtual && !sbd.is_running && !new.softdog {
-        findings.push(error(
-            Some(node),
+    findings
+}
+
+fn check_watchdog(new: &NewSbd, node: &NodeName, sbd: &NodeSbd, conf: &Conf) -> Option<Finding> {
+    let (text, remedy) = match sbd.watchdog.as_deref() {
+        _ if sbd.is_running => return None,
+        Some(INTEL_AMT) => (
+            sentence!("sbd would use the watchdog of Intel AMT on {node}, which only raises an alarm", node),
+            sentence!("Blacklist the module mei_wdt, and reboot the node."),
+        ),
+        _ if !sbd.is_virtual || new.softdog => return None,
+        _ if sbd.needs_softdog() => (
             sentence!(
                 "{node} is a virtual machine without a watchdog device, and the software watchdog (softdog) stops \
                  while the machine is paused",
                 node
             ),
             sentence!("Add a watchdog device to the virtual machine, or choose to accept softdog."),
-        ));
-    }
-    if sbd.watchdog.as_deref() == Some(ITCO) && sbd.is_virtual && !sbd.is_running && !new.softdog {
-        findings.push(error(
-            Some(node),
+        ),
+        Some(ITCO) => (
             sentence!(
                 "sbd would use the built-in watchdog of the virtual machine {node}, which often has no effect",
                 node
@@ -122,9 +129,14 @@ fn check_node(new: &NewSbd, node: &NodeName, storage: &NodeStorage, paths: &[&st
                      Alternatively, test the built-in watchdog with sbd test-watchdog (this resets the machine), \
                      and then choose to accept softdog."
             ),
-        ));
-    }
-    findings
+        ),
+        _ if conf.node(node).is_some_and(|node| !node.hypervisors().is_empty()) => return None,
+        _ => (
+            sentence!("{node} is a virtual machine, and its watchdog stops while it is paused", node),
+            sentence!("Add the hypervisor as a fence device, or accept the risk with softdog=1."),
+        ),
+    };
+    Some(error(Some(node), text, remedy))
 }
 
 fn watches_slot(disk: &SbdDisk, name: &str) -> bool {

@@ -71,7 +71,7 @@ fn configured() -> String {
 #[test]
 fn setup_is_refused_with_the_cause() {
     assert_eq!(refusals(new(), &nodes(false, |_| {}), CONF), [""; 0]);
-    let cases: [(Damage, &str); 9] = [
+    let cases: [(Damage, &str); 11] = [
         (|s| s.sbd = None, "SBD needs a newer ricci on node2"),
         (|s| s.missing = vec!["fence_sbd".into()], "fence_sbd is not installed on node2"),
         (|s| s.disks.clear(), "node2 does not see the disk a"),
@@ -84,6 +84,11 @@ fn setup_is_refused_with_the_cause() {
             |s| *sbd(s) = NodeSbd { is_virtual: true, watchdog: Some("iTCO_wdt".into()), ..NodeSbd::default() },
             "sbd would use the built-in watchdog of the virtual machine node2",
         ),
+        (
+            |s| *sbd(s) = NodeSbd { is_virtual: true, watchdog: Some("i6300ESB timer".into()), ..NodeSbd::default() },
+            "node2 is a virtual machine, and its watchdog stops while it is paused",
+        ),
+        (|s| sbd(s).watchdog = Some("iamt_wdt".into()), "sbd would use the watchdog of Intel AMT on node2"),
     ];
     for (damage, expected) in cases {
         let found = refusals(new(), &nodes(false, damage), CONF);
