@@ -7,6 +7,7 @@ pub(crate) mod hypervisor;
 pub(crate) mod own_bmc;
 pub(crate) mod power_on;
 pub(crate) mod presence;
+pub(crate) mod stopped_sbd;
 pub(crate) mod unsafe_methods;
 pub(crate) mod warm_up;
 pub(crate) mod watchdog;

@@ -31,7 +31,7 @@ pub struct LoopFolder {
 }
 
 /// The kernel detaches the device when its last user has closed it.
-pub(crate) fn loop_device(size_mb: u64) -> Result<(String, File)> {
+pub fn loop_device(size_mb: u64) -> Result<(String, File)> {
     let file = tempfile::NamedTempFile::new()?;
     file.as_file().set_len(size_mb << 20)?;
     let done = Command::new("losetup").args(["--find", "--show"]).arg(file.path()).output()?;

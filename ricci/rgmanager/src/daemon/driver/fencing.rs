@@ -17,11 +17,12 @@ use tokio_util::sync::CancellationToken;
 use super::evidence::EvidenceEvent;
 use super::watchdog::WatchdogTest;
 use super::{BackgroundResult, Driver};
+use crate::daemon::reboot;
 use crate::fencing::attempt::{Attempt, AttemptOutcome};
 use crate::fencing::attempt_note::FenceNote;
 use crate::fencing::presence::Ring;
 use crate::fencing::warm_up::{self, LateToken, WarmUp};
-use crate::fencing::{hypervisor, power_on};
+use crate::fencing::{hypervisor, power_on, stopped_sbd};
 use crate::membership::{link_addresses, ufw};
 
 /// The runs of fence agents.
@@ -144,6 +145,8 @@ impl Driver {
     pub(super) fn start_fencing_guards(&mut self) {
         let me = self.replication.me;
         let (confs, _) = self.alarms.connect();
+        let sysrq = self.options.sysrq.clone();
+        self.tasks.spawn(stopped_sbd::run(me, confs.clone(), self.clients.feed.clone(), move || reboot::now(&sysrq)));
         if self.options.root == Path::new("/") {
             let corosync_dir = self.options.paths.corosync_dir().to_owned();
             self.tasks.spawn(link_addresses::run(me, corosync_dir, confs, self.watched.appeared()));

@@ -107,6 +107,20 @@ pub struct Slot {
     pub message: String,
 }
 
+impl Slot {
+    /// From the output of `sbd list`.
+    pub fn read_all(list: &str) -> Vec<Self> {
+        let slot = |line: &str| {
+            let mut words = line.split('\t');
+            let number = words.next()?.parse().ok()?;
+            let name = words.next()?;
+            let message = words.next()?;
+            Some(Self { number, name: name.to_owned(), message: message.to_owned() })
+        };
+        list.lines().filter_map(slot).collect()
+    }
+}
+
 impl NodeSbd {
     pub fn disk(&self, path: &str) -> Option<&SbdDisk> {
         self.disks.iter().find(|disk| disk.paths.iter().any(|one| one == path))
@@ -125,18 +139,11 @@ impl SbdDisk {
             let line = dump.lines().find_map(|line| line.strip_prefix("Timeout ")?.strip_prefix(name))?;
             line.split_once(':')?.1.trim().parse().ok()
         };
-        let slot = |line: &str| {
-            let mut words = line.split('\t');
-            let number = words.next()?.parse().ok()?;
-            let name = words.next()?;
-            let message = words.next()?;
-            Some(Slot { number, name: name.to_owned(), message: message.to_owned() })
-        };
         Some(Self {
             paths: Vec::new(),
             timeout_s: timeout("(watchdog)")?,
             msgwait_s: timeout("(msgwait)")?,
-            slots: list.lines().filter_map(slot).collect(),
+            slots: Slot::read_all(list),
             watched: None,
         })
     }
