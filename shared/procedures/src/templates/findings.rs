@@ -130,11 +130,6 @@ fn missing_program(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: 
 
 /// The further units that a node lacks, and the units that would stay behind at a move.
 fn other_units(wanted: &ServiceFromTemplate, found: &ResolvedValues, hosts: &[RespondingNode<'_>]) -> Vec<Finding> {
-    let is_old = |facts: &ServerFacts| wanted.units.is_some() && facts.program.is_some() && facts.profile.is_none();
-    if let Some(nodes) = those(hosts, is_old) {
-        let text = sentence!("ricci on {nodes} is too old to support additional systemd units", nodes);
-        return vec![error(text, sentence!("Upgrade ricci, or add the units after you have created the service."))];
-    }
     let missing = wanted.further_units().into_iter().filter_map(|program| {
         let nodes = those(hosts, |facts| facts.program.is_some() && !facts.units.contains_key(&program))?;
         let remedy = sentence!("Correct the name, or install the program on every node that can run the service.");

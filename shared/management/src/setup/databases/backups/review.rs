@@ -1,6 +1,6 @@
 //! What setting up backups, or a restore, would do with the nodes and the repository as they are. Asks no node.
 
-use model::conf::services::backups::{Backup, KEEP_DAYS_MAX, PASSPHRASE, Storage};
+use model::conf::services::backups::{Backup, KEEP_DAYS_MAX, Storage};
 use model::conf::services::databases::Database;
 use model::ids::{NodeName, Time};
 use model::sentence;
@@ -88,14 +88,6 @@ fn still_written(setup: &Setup, Writer { node, lineage, .. }: &Writer) -> Senten
     }
 }
 
-/// An older ricci would ignore the option.
-fn too_old(reports: &[RepositoryReport]) -> impl Iterator<Item = Finding> {
-    answers(reports).filter(|(_, facts)| !facts.has_options).map(|(node, _)| {
-        let text = sentence!("ricci on {node} is too old for these options", node);
-        error(text, sentence!("Start or update ricci on {node}, then try again.", node))
-    })
-}
-
 fn answers(reports: &[RepositoryReport]) -> impl Iterator<Item = (&NodeName, &RepositoryFacts)> {
     reports.iter().filter_map(|report| Some((&report.node, report.facts.as_ref().ok()?)))
 }
@@ -132,7 +124,6 @@ fn check_nodes(setup: &Setup, reports: &[RepositoryReport]) -> Vec<Finding> {
         let is_cipher = why.contains("passphrase");
         findings.push(error(text, if is_cipher { cipher } else { remedy.clone() }));
     }
-    findings.extend(too_old(reports).filter(|_| setup.attributes.contains_key(PASSPHRASE)));
     findings
 }
 
@@ -422,7 +413,6 @@ pub fn review_restore(restoring: RestoreContext<'_>, reports: &[RepositoryReport
     let mut findings = check_nodes(setup, reports);
     let mut changes = Vec::new();
     let mut periods = Vec::new();
-    findings.extend(too_old(reports).filter(|_| options.is_clone || options.stay_s.is_some()));
     let first = reports.first().and_then(|report| Some((&report.node, report.facts.as_ref().ok()?)));
     if let Some((node, own)) = first.filter(|(_, own)| own.program.is_some() && own.failure.is_none()) {
         findings.extend(of_catalog(restoring, reports, own));

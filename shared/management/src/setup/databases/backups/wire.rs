@@ -41,7 +41,7 @@ pub struct RepositoryFacts {
     pub now: Time,
     /// Identifies the cluster that its data belongs to.
     pub lineage: Option<u64>,
-    /// Its ricci knows `RestoreOptions` and passphrases.
+    /// Always `true`. Release 0.6.0 sends no `RestoreOptions` or passphrases otherwise.
     pub has_options: bool,
     /// SELinux enforces its policy. It confines the server's archive command, but not the check behind `failure`.
     pub is_confined: bool,
