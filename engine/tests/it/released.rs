@@ -11,7 +11,7 @@ use crate::kept_json::assert_kept;
 fn messages_of_each_release_are_read_whole() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fixtures/released");
     let read = |release| std::fs::read_to_string(folder.join(release).join("messages.jsonl")).expect("fixture");
-    let text = read("53b4085d");
+    let text = ["53b4085d", "62508c84"].map(read).concat();
     assert!(text.lines().count() > 200);
     for line in text.lines() {
         let mut bytes = vec![WIRE];

@@ -13,7 +13,7 @@ use crate::support::{Manager, Node, problem};
 #[path = "../../../engine/tests/it/kept_json.rs"]
 mod kept_json;
 
-const RELEASES: [&str; 6] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "d291225a", "53b4085d"];
+const RELEASES: [&str; 7] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "d291225a", "53b4085d", "62508c84"];
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fixtures/released").join(release).join(name)

@@ -11,6 +11,7 @@ use model::agents::servers;
 use model::conf::services::compose::Application;
 use model::conf::types::{Conf, Service};
 use model::ids::{ConfVersion, NodeId, ServiceName, Time};
+use model::rhel6_text::ServiceState;
 use model::status::ClusterStatus;
 use model::status::risks::AcceptedRisk;
 use node::applications::compose;
@@ -69,7 +70,12 @@ fn services_started_by_each_release_are_known_to_their_successor() {
 
 #[test]
 fn status_of_the_newest_release_is_read_whole() {
-    read_whole::<ClusterStatus>("53b4085d", "status.json");
+    let status: ClusterStatus = read_whole("62508c84", "status.json");
+    let state = |name| status.service(&ServiceName::parse(name)).unwrap().state;
+    assert_eq!(["broken", "web"].map(state), [ServiceState::Disabled, ServiceState::Started]);
+    assert_eq!(status.service(&ServiceName::parse("reports")).unwrap().database.as_ref().unwrap().copies.len(), 2);
+    let status: ClusterStatus = read_whole("62508c84", "folder/status.json");
+    assert_eq!(status.service(&ServiceName::parse("files")).unwrap().folders.len(), 1);
 }
 
 #[test]
@@ -96,14 +102,14 @@ fn node_of_0_3_0_is_read_whole() {
 #[test]
 fn node_of_0_4_0_is_read_whole() {
     assert_node_is_read_whole("0.4.0", &["files", "reports", "shop", "web"]);
-    assert_folder_is_read("0.4.0", "/var/files");
+    assert_folder_is_read("0.4.0", "node", "/var/files");
 }
 
 #[test]
 fn node_of_d291225a_is_read_whole() {
     let release = "d291225a";
     assert_node_is_read_whole(release, &["files", "reports", "shop", "web"]);
-    assert_folder_is_read(release, "/var/opt/files");
+    assert_folder_is_read(release, "node", "/var/opt/files");
     read_whole::<compose::ComposeRecord>(release, "node/run/cluster/compose/shop.record");
 
     let intents: Intents = read_whole(release, "node/var/lib/cluster/intents.json");
@@ -191,6 +197,36 @@ fn application_of_53b4085d_keeps_its_store_and_record() {
     assert_eq!(Vec::from_iter(record.parts.keys()), ["web", "worker"]);
 }
 
+#[test]
+fn node_of_62508c84_is_read_whole() {
+    let release = "62508c84";
+    assert_node_is_read_whole(release, &["cache", "reports", "web"]);
+    let conf = conf_of(release, "node");
+    assert_eq!(conf.service(&ServiceName::parse("reports")).unwrap().data_id, Some(1_799_456_881_045));
+    assert!(conf.service(&ServiceName::parse("cache")).unwrap().skips_fencing);
+    let data = databases::contents(&fixture(release, "node/var/lib/postgresql/15/main"), || false);
+    assert_eq!(data, databases::Contents::Managed { database: "reports".to_owned() });
+    read_whole::<Writer>(release, "node/srv/backup/archive/reports/15-1/rgmanager-writer-1799456881045.json");
+
+    let node = fixture(release, "node");
+    let socket = node.join("run/cluster/rgmanager.sk");
+    let store = Store::new(&node.join("var/lib/cluster"), &socket, &ServiceName::parse("web"));
+    let replica = Replica::open(store.clone(), "node1".into()).unwrap();
+    let contents = replica.history().versions.into_iter().map(|about| {
+        let version = replica.version(&about.id).unwrap();
+        String::from_utf8(store.content(version.tree["/etc/shop/shop.conf"].digest().unwrap()).unwrap()).unwrap()
+    });
+    assert_eq!(Vec::from_iter(contents), ["greeting = second\n", "greeting = first\n"]);
+}
+
+#[test]
+fn folder_of_62508c84_keeps_its_identity() {
+    let release = "62508c84";
+    assert_folder_is_read(release, "folder", "/srv/files");
+    let folder = Contents::read(&std::fs::read(fixture(release, "folder/superblock")).unwrap());
+    assert_eq!((folder.id.as_str(), folder.state), ("d7bc4251148949b082089e0af1d83159", DataState::Served));
+}
+
 fn assert_node_is_read_whole(release: &str, running: &[&str]) {
     let files = Files::open(Paths::below(&fixture(release, "node")));
     let stored = std::fs::read_dir(fixture(release, "node/var/lib/cluster/conf")).unwrap();
@@ -212,9 +248,9 @@ fn assert_node_is_read_whole(release: &str, running: &[&str]) {
     }
 }
 
-fn assert_folder_is_read(release: &str, mountpoint: &str) {
-    assert_eq!(folders::find(&conf_of(release, "node"), "files").unwrap().0.name.as_str(), "service:files");
-    assert_eq!(folders::mountpoint_of(&read(release, "node/etc/drbd.d/files.res")), Some(mountpoint));
+fn assert_folder_is_read(release: &str, root: &str, mountpoint: &str) {
+    assert_eq!(folders::find(&conf_of(release, root), "files").unwrap().0.name.as_str(), "service:files");
+    assert_eq!(folders::mountpoint_of(&read(release, &format!("{root}/etc/drbd.d/files.res"))), Some(mountpoint));
 }
 
 fn conf_of(release: &str, root: &str) -> Conf {

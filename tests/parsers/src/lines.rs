@@ -96,7 +96,7 @@ pub(crate) fn large_output(parts: usize) -> String {
 pub(crate) fn socket_lines() -> Vec<String> {
     // The file has the status over several lines.
     let status =
-        crate::files("tests/fixtures/released/53b4085d", "status.json").into_iter().map(|text| text.replace('\n', ""));
+        crate::files("tests/fixtures/released/62508c84", "status.json").into_iter().map(|text| text.replace('\n', ""));
     let status = status.map(|status| format!("{{\"reply\":\"status\",\"status\":{status}}}"));
     status.chain(SOCKET_LINES.map(str::to_owned)).collect()
 }

@@ -26,7 +26,7 @@ const PASSWORD: &str = "admin-of-the-demo";
 const RELEASES: [&str; 2] = ["0.1.0", "0.2.0"];
 
 /// Only its fixture has the API and the metrics.
-const NEWEST: &str = "53b4085d";
+const NEWEST: &str = "62508c84";
 
 /// Pages of 0.4.0 and d291225a, with their words.
 const FOLDER_AND_APPLICATION: [(&str, &[&str]); 3] = [
@@ -183,6 +183,16 @@ async fn backup_of_53b4085d_opens_whole() {
         ("/clusters/demo/services/service:mailer", &["mailer.service"]),
     ];
     Box::pin(assert_backup_opens_whole("53b4085d", &pages)).await;
+}
+
+#[tokio::test]
+async fn backup_of_62508c84_opens_whole() {
+    let pages = [
+        ("/clusters/demo", &["cache", "reports", "web"][..]),
+        ("/clusters/demo/services/service:web", &["10.77.0.100", "/etc/shop"]),
+        ("/clusters/demo/services/service:cache", &["10.77.0.106", "redis-server.service"]),
+    ];
+    Box::pin(assert_backup_opens_whole("62508c84", &pages)).await;
 }
 
 /// `own_pages`: those of the services that not every release has, with their words.

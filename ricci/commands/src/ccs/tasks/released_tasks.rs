@@ -10,7 +10,7 @@ mod kept_json;
 fn tasks_of_each_release_are_read_whole() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/released");
     let read = |release| std::fs::read_to_string(format!("{folder}/{release}/ccs-tasks.jsonl")).unwrap();
-    let text = ["0.4.0", "d291225a", "53b4085d"].map(read).concat();
+    let text = ["0.4.0", "d291225a", "53b4085d", "62508c84"].map(read).concat();
     assert!(text.lines().count() > 25);
     for line in text.lines() {
         let before: Value = serde_json::from_str(line).unwrap();

@@ -122,3 +122,15 @@ fn manifest_of_a_later_release_or_with_other_paths_is_refused() {
         assert!(error.contains(words), "{error}");
     }
 }
+
+#[test]
+fn archive_of_62508c84_is_read_whole() {
+    let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/released/62508c84");
+    let bytes = std::fs::read(format!("{fixtures}/cluster-archive.tar.gz")).unwrap();
+    let archive = ClusterArchive::read(&bytes[..]).unwrap();
+    assert_eq!(archive.conf, std::fs::read_to_string(format!("{fixtures}/node/etc/cluster/cluster.conf")).unwrap());
+    assert_eq!((archive.cluster.as_str(), archive.secrets.len()), ("demo", 3));
+    assert_eq!(archive.disabled, [ServiceName::parse("broken")].into());
+    let files = archive.files[&ServiceName::parse("web")].of_node(&"node1".into());
+    assert_eq!(files["/etc/shop/shop.conf"].base64, STANDARD.encode("greeting = second\n"));
+}
