@@ -314,7 +314,8 @@ resources: \n  ip: address=10.0.0.10\n";
     desk.silent("--rmvm guest");
     desk.ccs("--lsservices").expect(
         0,
-        "service: name=web, autostart=0, recovery=relocate\n  fs: name=b, device=/dev/sdb1, mountpoint=/b, fstype=ext4\n\
+        "service: name=web, autostart=0, recovery=relocate, guard_starts=1\n  \
+         fs: name=b, device=/dev/sdb1, mountpoint=/b, fstype=ext4\n\
          resources: \n",
     );
 }
