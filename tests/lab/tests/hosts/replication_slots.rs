@@ -8,7 +8,7 @@ use lab::cluster::{ClusterOptions, SERVICE_ADDRESS, built_programs};
 use lab::database::{DatabaseCluster, POSTGRESQL, numbers};
 use lab::{Endpoint, LabOptions, wait_for};
 
-use crate::backups::{boot_with, ccs, client, refused, wait_problem};
+use crate::backups::{boot_with, client, refused, wait_problem};
 use crate::restores::{insert, wait_sh};
 
 const AT_RISK: &str = "A failover of db would lose replication slots";
@@ -122,24 +122,13 @@ fn switchover_that_would_lose_a_logical_slot_is_refused_until_that_is_accepted()
     let db = boot("", &[("wal_level", "logical")], |lab| lab)?;
     let (first, second) = db.healthy().map(|primary| (primary, 3 - primary))?;
     ensure!(db.local(first, "show server_version_num;")?.as_str() < "170000", "this test needs PostgreSQL 15 or 16");
-    for words in
-        ["--addservice web autostart=0", "--addsubservice web ip address=10.77.0.90/24", "--addrule together db web"]
-    {
-        ccs(&db, 1, words)?;
-    }
-    db.sh(first, &format!("clusvcadm -e web -m node{first}"))?;
     let create = "select pg_create_logical_replication_slot('feed', 'test_decoding');";
     db.local(first, create)?;
     wait_problem(&db, second, AT_RISK, true)?;
     wait_problem(&db, first, AT_RISK, true)?;
     let ready = db.cluster.lab.sh(Endpoint::Host(first), "clustat --ready")?;
     ensure!(!ready.ok() && ready.stdout.contains("replication slots feed"), "{ready:?}");
-    for request in [
-        format!("-r db -m node{second}"),
-        "-r db".to_owned(),
-        format!("-r web -m node{second}"),
-        format!("--standby node{first}"),
-    ] {
+    for request in [format!("-r db -m node{second}"), "-r db".to_owned(), format!("--standby node{first}")] {
         let said = db.cluster.lab.sh(Endpoint::Host(second), &format!("clusvcadm {request} 2>&1"))?;
         ensure!(!said.ok() && said.stdout.contains(ACCEPT), "{request}: {said:?}");
     }

@@ -7,10 +7,8 @@ use std::time::{Duration, Instant};
 use engine::Event;
 use model::control_socket::REPEATED_QUERY_LIMIT;
 use model::ids::{NodeName, ServiceName};
-use model::placement::why::Assumption;
 use model::rhel6_text::{ResultCode, ServiceState, shell_word};
 use model::sentence;
-use model::sentence::Sentence;
 use model::status::{
     Answer, ClusterStatus, Command, FenceEvidence, FenceState, Refusal, Request, ServiceStatus, failed_trial, trial_key,
 };
@@ -177,17 +175,6 @@ impl Driver {
         }
     }
 
-    /// A placement rule can make a database move along with another service.
-    fn slot_refusal_of_partner(&self, status: &ClusterStatus, command: &Command) -> Option<Sentence> {
-        let is_move = matches!(command, Command::Relocate { .. } | Command::Migrate { .. });
-        if !is_move || status.services.iter().all(|service| status.open_slot_losses(service).next().is_none()) {
-            return None;
-        }
-        let prediction = self.engine.predict(self.clock.now(), &Assumption::Request { command: command.clone() });
-        let mut moves = prediction.changes.into_iter().filter(|change| change.to.1.is_some());
-        moves.find_map(|change| status.slot_refusal(&Command::Relocate { service: change.service, to: change.to.1 }))
-    }
-
     pub(super) fn refuse_move(&self, command: &Command) -> Option<Refusal> {
         let status = self.clients.feed.status();
         let now = self.clock.now();
@@ -196,7 +183,7 @@ impl Driver {
         }
         // Scripts get the code of a move that has failed and returned.
         let code = if command.service().is_some() { ResultCode::OriginalOwner } else { ResultCode::Failure };
-        if let Some(text) = status.slot_refusal(command).or_else(|| self.slot_refusal_of_partner(&status, command)) {
+        if let Some(text) = status.slot_refusal(command) {
             return Some(Refusal { code, text: text.into() });
         }
         let accepted = &status.evidence.as_ref()?.accepted;
