@@ -12,7 +12,7 @@ use model::ids::NodeId;
 use sha1::{Digest as _, Sha1};
 
 use super::files::Files;
-use super::session::{Row, identifier, literal};
+use super::session::{NO_LIMITS, Row, identifier, literal};
 use super::{ANSWER_WAIT, Mariadb, PollDeadline};
 use crate::databases::DriverResult;
 use crate::databases::server::Context;
@@ -61,9 +61,10 @@ fn hash(password: &str) -> String {
 /// The statements that the server runs before it accepts connections.
 pub(super) fn init_file(password: &str) -> String {
     format!(
-        "SET sql_log_bin = 0;\n\
+        "SET sql_log_bin = 0, {};\n\
         CREATE OR REPLACE USER {ADMINISTRATOR}@localhost IDENTIFIED BY PASSWORD '{}' PASSWORD EXPIRE NEVER;\n\
         GRANT ALL ON *.* TO {ADMINISTRATOR}@localhost WITH GRANT OPTION;\n{OPEN_MEMORY_TABLES}\n",
+        NO_LIMITS.join(", "),
         hash(password)
     )
 }

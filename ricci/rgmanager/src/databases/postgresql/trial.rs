@@ -7,6 +7,7 @@
 use node::databases::entries;
 use node::databases::postgresql::last_setting;
 
+use super::alter_system::AUTO_CONF;
 use super::files::{Files, first_complaint, word};
 use super::settings::line;
 use crate::databases::server::Context;
@@ -35,12 +36,13 @@ impl Files {
         folder::remove(scratch.clone()).await?;
         self.account.create_folder(&scratch)?;
         let mut linked = entries(&self.layout.data);
-        linked.retain(|path| !path.ends_with("postmaster.pid") && !path.ends_with("postgresql.auto.conf"));
+        linked.retain(|path| !path.ends_with("postmaster.pid") && !path.ends_with(AUTO_CONF));
         let linked = Vec::from_iter(linked.iter().map(|path| word(path)));
         let target = word(&scratch);
         let link =
             Vec::from_iter(["ln", "-s", "-t", &target, "--"].into_iter().chain(linked.iter().map(String::as_str)));
         self.account.run(&link, "", COMMAND_WAIT).await?;
+        self.account.write(&scratch.join(AUTO_CONF), "")?;
         settings += &line("data_directory", &target);
         let mut tried = self.rehearse_start(&settings).await;
         let libraries = session_libraries(&settings);

@@ -5,7 +5,9 @@ use super::position::ServerInfo;
 use super::{Redis, STANDBYS_NEEDED};
 use crate::databases::DriverResult;
 use crate::databases::server::Context;
+use crate::databases::settings_history::Settings;
 
+const DATABASES_DEFAULT: u64 = 16;
 const CLIENTS_DEFAULT: u64 = 10_000;
 /// Redis reserves no connection, so waiting clients take some of those that are added.
 const EXTRA_STEP: u64 = 16;
@@ -26,6 +28,18 @@ pub(super) fn write_refusal(info: &ServerInfo, files: &Files) -> Option<String> 
 }
 
 impl Redis {
+    /// Fails if the running server has keys in a database that these settings lack. A standby starts with them,
+    /// and ends only afterwards.
+    pub(super) async fn require_databases(&mut self, files: &Files, settings: &Settings) -> DriverResult<()> {
+        let configured = settings.iter().find(|(name, _)| name.eq_ignore_ascii_case("databases"));
+        let count = configured.and_then(|(_, value)| value.parse().ok()).unwrap_or(DATABASES_DEFAULT);
+        let keyspace = self.ask(files, &[&["INFO", "keyspace"]]).await.unwrap_or_default().concat();
+        let used = keyspace.lines().filter_map(|line| line.strip_prefix("db")?.split_once(':')?.0.parse::<u64>().ok());
+        used.max()
+            .filter(|last| *last >= count)
+            .map_or(Ok(()), |last| Err(format!("it has keys in the database {last}")))
+    }
+
     /// Raises `maxclients` of a full primary step by step until its standbys have connected, and then lowers it again.
     /// Connections beyond the limit stay open.
     pub(super) async fn admit_standbys(&mut self, ctx: &Context, files: &Files, info: &ServerInfo) -> DriverResult<()> {

@@ -437,8 +437,10 @@ impl Server for Redis {
 
     async fn try_settings(&mut self, ctx: &Context, replaced: &[String]) -> DriverResult<()> {
         let mut database = ctx.job.database.clone();
+        let files = self.files(&database).await?;
+        self.require_databases(&files, &database.settings).await?;
         database.settings.retain(|name, _| replaced.contains(name));
-        self.files(&database).await?.accepted(&database).await.1.map_or(Ok(()), Err)
+        files.accepted(&database).await.1.map_or(Ok(()), Err)
     }
 
     async fn steer(&mut self, ctx: &Context) -> DriverResult<()> {
