@@ -316,8 +316,8 @@ fn error_without_storage(wanted: &ServiceFromTemplate, directory: &str, text: Te
     );
     let replicas = (wanted.template != ServiceTemplate::Samba).then(|| {
         wanted.remedy(
-            sentence!("To give each node a replica, add a replicated database instead."),
-            sentence!("To give each node a replica, use ccs --adddatabase instead."),
+            sentence!("To give each node a replica, add a replicated database instead"),
+            sentence!("To give each node a replica, use ccs --adddatabase instead"),
         )
     });
     let remedy = Text::sentences(replicas.into_iter().chain([storage]).map(Text::from));
