@@ -443,6 +443,7 @@ impl World {
             () if is(calls::PUT_SECRET.spec) => to_json(node.secrets.insert(secret, body::<Secret>(exchange).value)),
             () if is(calls::COROSYNC_KEY.spec) || is(calls::MAKE_COROSYNC_KEY.spec) => json!({ "key_base64": "a2V5" }),
             () if is(calls::PUT_COROSYNC_KEY.spec) || is(calls::PUT_WITNESS_CERTIFICATE.spec) => Value::Null,
+            () if is(calls::DELETE_WITNESS_CERTIFICATE.spec) => Value::Null,
             () if is(calls::COROSYNC_TIMES.spec) => json!({ "token_ms": self.conf.totem.token_ms }),
             () if is(calls::WITNESS_VOTE.spec) => json!({ "votes": true, "needs_restart": false, "log": "" }),
             () if is(calls::TEST_WATCHDOG.spec) => {

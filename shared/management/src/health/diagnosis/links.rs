@@ -206,8 +206,11 @@ fn address_changed(node: &NodeName, facts: &NodeFacts) -> Option<Cause> {
 /// The node is in a quorate corosync membership, and its rgmanager has not been admitted.
 fn joining(cluster: &Cluster<'_>, node: &NodeName, facts: &NodeFacts) -> Cause {
     let views = cluster.known.iter().filter_map(|(_, theirs)| theirs.status.as_ref()?.node(node));
-    if let Some(alarm) = views.flat_map(|it| &it.alarms).find(|alarm| alarm.kind == AlarmKind::ReleaseTooOld) {
-        return Cause::of_alarm(node, alarm);
+    // The node also stays out while it sees another one whose release is too old.
+    for shown in views.chain(facts.status.iter().flat_map(|status| &status.nodes)) {
+        if let Some(alarm) = shown.alarms.iter().find(|alarm| alarm.kind == AlarmKind::ReleaseTooOld) {
+            return Cause::of_alarm(&shown.name, alarm);
+        }
     }
     let member = cluster.known.iter().find_map(|(name, theirs)| Some((name, *theirs, theirs.working()?)));
     let cause = Cause::of_node("joining", node, sentence!("{node} is joining the cluster.", node));
