@@ -315,7 +315,7 @@ impl Sim {
         while self.violation.is_none() && self.now < since + REST_MS {
             self.step();
             let Some(state) = self.first_state() else { break };
-            let is_busy = |it: &engine::ServiceRecord| {
+            let is_busy = |it: &ServiceRecord| {
                 !matches!(it.state, ServiceState::Started | ServiceState::Stopped | ServiceState::Disabled)
             };
             if state.decided != decided || state.services.values().any(is_busy) {

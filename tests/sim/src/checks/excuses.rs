@@ -18,7 +18,7 @@ pub enum Excuse {
     ForgottenRecords,
     /// The database stays down: a disk was lost, and the operator has removed the other copies.
     AllCopiesLost,
-    /// The database stays down: a rule excludes the only node whose copy may be promoted.
+    /// The database stays down: a rule or standby mode excludes its last primary, and no other copy may be promoted.
     DataOnExcludedNode,
 
     // Configurations and intents.

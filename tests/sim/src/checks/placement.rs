@@ -143,12 +143,15 @@ impl Sim {
                 && checker.lets_start(service, *id)
         };
         let has_copy = |id: &&NodeId| service.database.is_none() || conf.copy_nodes(service).any(|it| it.id == **id);
-        let node = online.iter().filter(has_copy).find(|id| could_run(id))?;
-        let roster = record.database.as_ref().and_then(|it| it.roster.as_ref());
-        let is_sole_excluded = roster
-            .filter(|it| it.guarantors.iter().eq([&it.primary]) && online.contains(&it.primary))
-            .is_some_and(|it| checker.is_crowded(service, it.primary) || !checker.lets_start(service, it.primary));
-        (!self.excuse(Excuse::DataOnExcludedNode, is_sole_excluded))
+        let nodes = Vec::from_iter(online.iter().filter(has_copy).copied().filter(could_run));
+        let node = nodes.first()?;
+        let is_excluded =
+            |id| state.standby.contains(&id) || checker.is_crowded(service, id) || !checker.lets_start(service, id);
+        let is_data_excluded = record.database.as_deref().is_some_and(|database| {
+            database.roster.as_ref().is_some_and(|roster| is_excluded(roster.primary))
+                && nodes.iter().all(|id| is_behind(database, *id, *id))
+        });
+        (!self.excuse(Excuse::DataOnExcludedNode, is_data_excluded))
             .then(|| format!("{name} is {} ({}), but n{node} could run it", record.state.name(), record.reason.text()))
     }
 }
