@@ -1,6 +1,6 @@
 # Print an optspec for argparse to handle cmd's options that are independent of any subcommand.
 function __fish_ricci_global_optspecs
-    string join \n listen= state-dir= conf= corosync-dir= socket= cluster-state-dir= init= run-dir= log-dir= ocf-root= fence-dir= corosync-program= rgmanager-program= corosync-cfgtool= reboot-program= legacy-protocol= package-updates= boot-id-file= h/help V/version
+    string join \n listen= state-dir= conf= corosync-dir= socket= cluster-state-dir= init= run-dir= log-dir= ocf-root= fence-dir= corosync-program= rgmanager-program= corosync-cfgtool= reboot-program= legacy-protocol= package-updates= password-days= boot-id-file= h/help V/version
 end
 
 function __fish_ricci_needs_command
@@ -45,6 +45,7 @@ complete -c ricci -n "__fish_ricci_needs_command" -l legacy-protocol -d 'Also ac
 off\t''"
 complete -c ricci -n "__fish_ricci_needs_command" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_needs_command" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_needs_command" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_needs_command" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_needs_command" -s V -l version -d 'Print version'
@@ -84,6 +85,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand serve" -l legacy-protocol -d
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand serve" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand serve" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand serve" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand serve" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand token" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -107,6 +109,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand token" -l legacy-protocol -d
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand token" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand token" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand token" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand token" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand status" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -130,6 +133,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand status" -l legacy-protocol -
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand status" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand status" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand status" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand status" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand fingerprint" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -153,6 +157,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand fingerprint" -l legacy-proto
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand fingerprint" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand fingerprint" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand fingerprint" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fingerprint" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand reindex" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -176,6 +181,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand reindex" -l legacy-protocol 
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand reindex" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand reindex" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand reindex" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand reindex" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -199,6 +205,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -l legacy-pro
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand corosync-conf" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -222,6 +229,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -l legacy-pro
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fallback-page" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -245,6 +253,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l legacy-protoc
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand probe-port" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -268,6 +277,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l legacy-protoco
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fence-dlm" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -l states -d 'File in which DRBD reports the state of the volumes' -r -F
@@ -292,6 +302,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -l legacy-protoc
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand fence-drbd" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand compose" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -315,6 +326,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand compose" -l legacy-protocol 
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand compose" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand compose" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand compose" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand compose" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -338,6 +350,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l legacy-protoc
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand copy-files" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l listen -d 'Address and port to listen on. Without IPv6, the default is 0.0.0.0:11111' -r
@@ -361,6 +374,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l legacy-p
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand update-packages" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -l pid-file -r -F
@@ -385,6 +399,7 @@ complete -c ricci -n "__fish_ricci_using_subcommand detach" -l legacy-protocol -
 off\t''"
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -l package-updates -d 'Allow paired managers to update all packages of this node with apt or dnf' -r -f -a "on\t''
 off\t''"
+complete -c ricci -n "__fish_ricci_using_subcommand detach" -l password-days -d 'Days after which the password of the user ricci no longer pairs with a node that is already paired; 0 for never' -r
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -l boot-id-file -d 'File that contains the boot ID of this node' -r -F
 complete -c ricci -n "__fish_ricci_using_subcommand detach" -s h -l help -d 'Print help'
 complete -c ricci -n "__fish_ricci_using_subcommand help; and not __fish_seen_subcommand_from serve token status fingerprint reindex corosync-conf fallback-page probe-port fence-dlm fence-drbd compose copy-files update-packages detach help" -f -a "serve" -d 'Accept connections from luci and ccs (default)'
