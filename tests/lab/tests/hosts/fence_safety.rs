@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use lab::archives::install_line;
 use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
 use lab::{Endpoint, LabOptions, wait_for};
 
@@ -86,6 +87,29 @@ fn reconfigured_ipv6_link_gets_nobody_fenced() -> Result<()> {
         shows(cluster, host, "networkctl list eth0", "configured");
     }
     cluster.wait_members(1, &[1, 2], SOON)?;
+    Ok(())
+}
+
+/// ufw empties its chains one by one while the policy is still DROP. A slow iptables stands for a busy node.
+#[test]
+fn reload_of_ufw_gets_nobody_fenced() -> Result<()> {
+    let hosts = LabOptions::hosts(2).with_archives(&["ufw"])?;
+    let cluster = &Cluster::boot_named(ClusterOptions { token_ms: 5000, ..ClusterOptions::web(2) }, |_| hosts)?;
+    let run = |line: &str| -> Result<()> {
+        let done = cluster.lab.exec_within(5 * SOON, Endpoint::Host(2), &["bash", "-ec", line])?;
+        ensure!(done.ok(), "{line}: {}{}\n{}", done.stdout, done.stderr, cluster.log(1));
+        Ok(())
+    };
+    run(&install_line(&["ufw"]))?;
+    cluster.formed()?;
+    run("sed -i /^IPT_SYSCTL/d /etc/default/ufw; ufw logging off; ufw allow 5404:5406/udp; ufw --force enable")?;
+    // rgmanager notices the firewall within a few seconds.
+    run("for _ in $(seq 15); do iptables -S INPUT | grep -q rgmanager || sleep 1; done")?;
+    run("rm /usr/sbin/iptables")?;
+    cluster.lab.put(2, "/usr/sbin/iptables", "#!/bin/sh\nsleep 0.25\nexec /usr/sbin/iptables-nft \"$@\"\n", 0o755)?;
+    run("ufw reload")?;
+    let fenced = wait_for("fencing", Duration::from_secs(8), || cluster.fencings().ok()?.pop());
+    ensure!(fenced.is_err(), "{fenced:?}\n{}", cluster.log(1));
     Ok(())
 }
 
