@@ -24,6 +24,8 @@ pub(super) const REPLICATOR: &str = "rgmanager_replication";
 /// A dump needs `EXECUTE` for a view that calls a function.
 const READ_PRIVILEGES: &str =
     "SELECT, SHOW VIEW, EXECUTE, TRIGGER, EVENT, RELOAD, LOCK TABLES, BINLOG MONITOR, SLAVE MONITOR";
+/// Overrides the server's limit also for sessions that cannot set their own, such as the login of a stream. 0 would not.
+const NO_TIME_LIMIT: &str = "MAX_STATEMENT_TIME 31536000";
 
 const ACCOUNTS: &str = "SELECT User, Host, JSON_VALUE(Priv, '$.authentication_string') AS hash, \
     JSON_VALUE(Priv, '$.account_locked') IN ('1', 'true') AS locked, JSON_EXISTS(Priv, '$.rgmanager') AS marked, \
@@ -63,7 +65,7 @@ pub(super) fn init_file(password: &str) -> String {
     format!(
         "SET sql_log_bin = 0, {};\n\
         CREATE OR REPLACE USER {ADMINISTRATOR}@localhost IDENTIFIED BY PASSWORD '{}' PASSWORD EXPIRE NEVER;\n\
-        GRANT ALL ON *.* TO {ADMINISTRATOR}@localhost WITH GRANT OPTION;\n{OPEN_MEMORY_TABLES}\n",
+        GRANT ALL ON *.* TO {ADMINISTRATOR}@localhost WITH GRANT OPTION {NO_TIME_LIMIT};\n{OPEN_MEMORY_TABLES}\n",
         NO_LIMITS.join(", "),
         hash(password)
     )
@@ -152,7 +154,8 @@ impl Mariadb {
             // Earlier releases granted less.
             if row.is_none() || !self.applied.has_granted {
                 let privileges = if user == REPLICATOR { READ_PRIVILEGES } else { "REPLICATION SLAVE" };
-                self.ask(files, &format!("GRANT {privileges}, CONNECTION ADMIN ON *.* TO {user}")).await?;
+                self.ask(files, &format!("GRANT {privileges}, CONNECTION ADMIN ON *.* TO {user} WITH {NO_TIME_LIMIT}"))
+                    .await?;
             }
             if row.is_none_or(|row| (row.text("locked") == "1") != *is_locked) {
                 let lock = if *is_locked { "LOCK" } else { "UNLOCK" };
