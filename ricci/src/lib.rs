@@ -15,6 +15,7 @@ mod clock;
 mod cluster;
 mod control_socket;
 mod daemon_requests;
+mod deleted_node;
 mod fencing;
 mod health;
 mod host;

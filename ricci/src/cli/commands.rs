@@ -51,7 +51,7 @@ pub async fn serve(options: Options, own: OwnLines) -> anyhow::Result<()> {
     tokio::spawn(crate::applications::keep_images(Arc::clone(&app)));
     tokio::spawn(crate::service_files::listen(Arc::clone(&app)));
     tokio::spawn(crate::cluster::clean_leaves::listen(Arc::clone(&app)));
-    tokio::spawn(crate::cluster::deleted_node::follow(Arc::clone(&app)));
+    tokio::spawn(crate::deleted_node::follow(Arc::clone(&app)));
     tokio::spawn(revocations::follow(Arc::clone(&app)));
     tokio::spawn(root_login::follow(Arc::clone(&app)));
     let mut terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;

@@ -5,7 +5,6 @@ pub(crate) mod clean_leaves;
 pub(crate) mod conf;
 pub(crate) mod corosync_key;
 pub(crate) mod corosync_times;
-pub(crate) mod deleted_node;
 mod operations;
 pub(crate) mod other_cluster;
 pub(crate) mod package_updates;

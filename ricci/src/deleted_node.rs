@@ -25,9 +25,9 @@ use model::status::{ClusterStatus, Phase};
 use node::corosync::addresses::Addresses;
 use node::corosync::conf::{hostname, own_node};
 
-use super::conf;
-use super::peers::{check_proof, places};
 use crate::app::App;
+use crate::cluster::conf;
+use crate::cluster::peers::{check_proof, places};
 use crate::http::problem::ApiError;
 use crate::http::request_body::JsonBody;
 use crate::leave;
