@@ -159,6 +159,10 @@ fn unpaired_user_is_rejected_and_pins_nothing() {
 #[test]
 fn echo_is_off_before_the_password_prompt_appears() {
     let (node, user) = (Node::start(), User::new());
+    // Otherwise the question about the certificate comes first.
+    let folder = user.home.path().join(".ccs");
+    std::fs::create_dir(&folder).unwrap();
+    std::fs::write(folder.join("known_nodes"), format!("{} {}\n", host(&node), node.fingerprint)).unwrap();
     // A full pipe holds the prompt back.
     let script = format!(
         "mkfifo errors; exec 3<>errors; dd if=/dev/zero of=errors oflag=nonblock bs=4096 2>/dev/null
