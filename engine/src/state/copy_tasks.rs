@@ -56,7 +56,9 @@ impl ReplicatedState {
     /// What the node does with its copy of a service. `None`: no copy may run there.
     pub(crate) fn copy_task(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> Option<CopyTask> {
         let kind = CopyKind::of(conf, name)?;
-        let (service, record, member) = (conf.service(name)?, self.services.get(name)?, self.members.get(&node)?);
+        let service = conf.service(name)?;
+        let record = self.services.get(name)?;
+        let member = self.members.get(&node)?;
         let is_wanted = match kind {
             CopyKind::WholeService => self.wants_copy(conf, name, node),
             CopyKind::AlwaysReady => record.is_in_use() && self.has_room_beside_owner(conf, service, record, node),

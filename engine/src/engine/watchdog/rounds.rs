@@ -115,7 +115,8 @@ impl Engine {
             }
             RoundPhase::SecondBeat => {
                 round.phase = RoundPhase::Complete;
-                let (began, had_promise) = (round.began, round.promise.is_some());
+                let began = round.began;
+                let had_promise = round.promise.is_some();
                 self.complete_round(began, had_promise, out);
             }
             RoundPhase::Complete => {}

@@ -36,7 +36,7 @@ async fn add_service(browser: &mut Browser, name: &str) -> Answer {
 
 #[tokio::test]
 async fn every_state_and_every_cell_leads_to_its_reason() {
-    let (_luci, fake, _nodes, mut anna) = stage().await;
+    let (_luci, _fake, _nodes, mut anna) = stage().await;
     let overview = anna.get("/clusters/alpha").await;
     assert!(overview.body.contains(&format!("href=\"{}/why\"", WEB.replace(':', "%3A"))), "{}", overview.body);
     for node in ["node1", "node2", "node3"] {

@@ -72,11 +72,9 @@ pub fn with_those_of_agents(conf: &Conf) -> Vec<ConfiguredServer> {
     all.into_values().collect()
 }
 
-fn collect(
-    conf: &Conf,
-    is_resource: bool,
-    units: fn(&Resource) -> Vec<(String, Option<String>)>,
-) -> BTreeMap<String, ConfiguredServer> {
+type UnitsOf = fn(&Resource) -> Vec<(String, Option<String>)>;
+
+fn collect(conf: &Conf, is_resource: bool, units: UnitsOf) -> BTreeMap<String, ConfiguredServer> {
     let mut all: BTreeMap<String, ConfiguredServer> = BTreeMap::new();
     for service in &conf.services {
         let overlapping_units = Vec::from_iter(start_order(&overlapping(service)).into_iter().flat_map(units));

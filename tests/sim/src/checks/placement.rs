@@ -170,7 +170,7 @@ fn is_behind(database: &Replication, node: NodeId, chosen: NodeId) -> bool {
     let position = |id: NodeId| {
         let report = database.reports.get(&id).filter(|report| report.term == roster.term)?;
         let Condition::Standby { position, is_complete: true } = report.observation.condition else { return None };
-        Some(position).filter(|_| !roster.doubtful.contains(&id))
+        (!roster.doubtful.contains(&id)).then_some(position)
     };
     let is_other_sole = roster.guarantors.iter().eq([&roster.primary]) && node != roster.primary;
     is_other_sole || position(node).is_none() || position(node) < position(chosen)

@@ -40,7 +40,7 @@ fn proposal(job: &Job, file: &[String], inherited: &[String], is_source: bool) -
 impl Files {
     /// Fast unless the file was changed after the cluster took the server over.
     pub(super) fn unused_rules(&self, job: &Job) -> Option<UnusedFile> {
-        let path = Some(self.layout.config.join("pg_hba.conf")).filter(|_| self.layout.config != self.layout.data)?;
+        let path = (self.layout.config != self.layout.data).then(|| self.layout.config.join("pg_hba.conf"))?;
         if path.metadata().ok()?.modified().ok()? <= unit::masked_since(self.layout.unit.as_ref()?)? {
             return None;
         }

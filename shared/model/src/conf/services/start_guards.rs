@@ -30,7 +30,9 @@ pub fn add_in(present: &str, next: &mut Document) -> Vec<Edit> {
     let Some(conf) = view::read(next).0 else { return Vec::new() };
     let mut services = undecided(&conf);
     // Parsing a large configuration takes time.
-    if let Some(present) = Some(present).filter(|_| !services.is_empty()).and_then(load_view) {
+    if !services.is_empty()
+        && let Some(present) = load_view(present)
+    {
         let known = BTreeSet::from_iter(undecided(&present).into_iter().flat_map(|it| [&it.name, it.instance()]));
         services.retain(|service| !known.contains(service.instance()));
     }
