@@ -826,7 +826,8 @@ pub const ELEMENTS: &[Element] = &[
                 "knet_ping_timeout",
                 Values::Milliseconds,
                 "A link without a response within this time is considered down. Default: half of the token \
-                 timeout; with a single link and a token timeout above 3 s, 1.5 s less than the token timeout.",
+                 timeout. With a single link and a token timeout of 3 s or more, it is 1.5 s less than that timeout, \
+                 but at least 3 s.",
             ),
             number("knet_pong_count", "Number of consecutive responses before a link is considered up again.")
                 .default("2"),

@@ -64,12 +64,21 @@ fn with_a_token_of_250_ms_the_service_is_back_within_5_s_and_the_others_stay_tog
 /// The setup proposes this timeout for guests, which pause during a snapshot.
 #[test]
 fn with_a_token_of_15_s_a_pause_of_11_s_fences_nobody() {
-    let cluster = Cluster::boot(ClusterOptions { token_ms: 15_000, ..ClusterOptions::web(2) }).unwrap();
+    pause_each_node(15_000, Duration::from_secs(11));
+}
+
+#[test]
+fn with_the_default_token_a_pause_of_1500_ms_fences_nobody() {
+    pause_each_node(3000, Duration::from_millis(1500));
+}
+
+fn pause_each_node(token_ms: u64, pause: Duration) {
+    let cluster = Cluster::boot(ClusterOptions { token_ms, ..ClusterOptions::web(2) }).unwrap();
     let owner = cluster.formed().unwrap();
     let before = memberships(&cluster, owner);
     for host in [1, 2] {
         cluster.lab.pause(host).unwrap();
-        std::thread::sleep(Duration::from_secs(11));
+        std::thread::sleep(pause);
         cluster.lab.unhang(host).unwrap();
         // Until the token would have timed out.
         std::thread::sleep(Duration::from_secs(10));

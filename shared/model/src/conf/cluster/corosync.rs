@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use super::without_fencing::USUAL_TOKEN_MS;
 use crate::conf::cluster::links::port;
 use crate::conf::cluster::logging::LogSettings;
 use crate::conf::types::{Conf, LinkSettings, Node, Totem};
@@ -166,18 +167,24 @@ fn render_totem(text: &mut String, conf: &Conf, options: &RenderOptions) {
     text.push_str("}\n");
 }
 
-/// The default ping interval and timeout of a link. Up to the default token timeout they are corosync's own.
+/// The default ping interval and timeout of a link.
 ///
-/// A link that is down drops the token until several pings have succeeded. With corosync's values and a long token
-/// timeout, a node that pauses for half of that timeout would therefore be fenced.
-fn default_pings_ms(token_ms: u64, pongs: u64, links: usize) -> (u64, u64) {
+/// A link that is down drops the token until several pings have succeeded. With corosync's own values, a node that
+/// pauses for half of the token timeout would therefore be fenced.
+fn default_pings_ms(conf: &Conf, pongs: u64, links: usize) -> (u64, u64) {
+    let token_ms = conf.totem.usual_token_ms();
     let interval = (token_ms / (pongs * 2)).min(PING_INTERVAL_MS_MAX);
     let timeout = token_ms / pongs;
     // Only a second link gains from an early timeout.
     if links > 1 {
         return (interval, timeout);
     }
-    (interval, timeout.max(token_ms.saturating_sub(LONG_TOKEN_MARGIN_MS)))
+    let timeout = timeout.max(token_ms.saturating_sub(LONG_TOKEN_MARGIN_MS));
+    // Without fast detection, the state of the links tells rgmanager early which node to query.
+    if token_ms < USUAL_TOKEN_MS || conf.fence_daemon.no_fast_detection {
+        return (interval, timeout);
+    }
+    (interval, timeout.max(USUAL_TOKEN_MS))
 }
 
 fn render_link(text: &mut String, conf: &Conf, number: u32, links: usize) {
@@ -193,7 +200,7 @@ fn render_link(text: &mut String, conf: &Conf, number: u32, links: usize) {
     let pongs = pong_count.map(u64::from).filter(|count| *count > 0).unwrap_or(PONG_COUNT);
     let (interval, timeout) = match (ping_interval_ms, ping_timeout_ms) {
         (Some(interval), Some(timeout)) => (interval, timeout),
-        _ => default_pings_ms(conf.totem.usual_token_ms(), pongs, links),
+        _ => default_pings_ms(conf, pongs, links),
     };
     let interval = interval.clamp(PING_INTERVAL_MS_MIN, TIME_MS_LARGEST);
     let timeout = timeout.clamp(2 * PING_INTERVAL_MS_MIN, TIME_MS_LARGEST);
@@ -377,7 +384,7 @@ mod tests {
 
     #[test]
     fn ping_times_follow_the_token_and_are_never_shorter_than_knet_can_keep() {
-        for (token, interval, timeout) in [(250, 200, 400), (1000, 250, 500), (3000, 750, 1500), (15_000, 750, 13_500)]
+        for (token, interval, timeout) in [(250, 200, 400), (1000, 250, 500), (3000, 750, 3000), (15_000, 750, 13_500)]
         {
             let nodes = "<clusternodes><clusternode name=\"x\" nodeid=\"1\"/></clusternodes>";
             let conf = conf(&format!("<totem token=\"{token}\"/>{nodes}"));
