@@ -92,6 +92,7 @@ mod unit_forms;
 mod unit_jobs;
 mod unit_speed;
 mod upgrade;
+mod upgrade_faults;
 mod upkeep;
 mod verdicts;
 mod watchdog;
