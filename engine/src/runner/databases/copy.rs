@@ -188,8 +188,11 @@ impl LocalCopy {
         self.roster_file.check_invariants();
         let Some(AssignedJob { job, .. }) = self.job.as_ref().filter(|it| allows_writes(&it.job.role)) else { return };
         assert_eq!(self.writes, Writes::Possible, "a primary is noted as demoted");
-        let term = Term { lineage: job.lineage, number: job.term };
-        assert_ne!(self.ended_term, Some(term), "a primary leads again in a term that it has ended");
+        // A frozen database is only watched, also after its primary has stopped.
+        if matches!(job.role, Role::Primary { .. }) {
+            let term = Term { lineage: job.lineage, number: job.term };
+            assert_ne!(self.ended_term, Some(term), "a primary leads again in a term that it has ended");
+        }
     }
 }
 
