@@ -8,6 +8,7 @@ use crate::event::LeftReason;
 use crate::message::Decision;
 use crate::policy::plan::{LocalInputs, LossDetection, PendingDecision, Plan};
 use crate::state::fencing::losses::LostNode;
+use crate::state::record::ServiceRecord;
 use crate::state::replicated::{ReplicatedState, node_name};
 
 /// If rgmanager on a node fails while corosync still runs, the node has this long to restart it and to take over its
@@ -148,8 +149,13 @@ fn head_start_ms(state: &ReplicatedState, conf: &Conf, local: &LocalInputs<'_>) 
     let here: Vec<NodeId> = state.members.keys().copied().collect();
     let votes =
         |nodes: &[NodeId]| -> u32 { nodes.iter().filter_map(|&id| conf.node_by_id(id)).map(|node| node.votes).sum() };
+    // Both halves must count alike, so a service that this half has stopped since the split still counts.
+    let split_at = gone.iter().filter_map(|id| local.losses.get(id)).map(|loss| loss.at).min();
+    let has_changed =
+        |record: &ServiceRecord| record.last_transition.zip(split_at).is_some_and(|(at, split)| at > split);
     let services = |nodes: &[NodeId]| {
-        let owners = state.services.values().filter_map(|record| state.owner_before_loss(record));
+        let records = state.services.values();
+        let owners = records.filter_map(|it| state.owner_before_loss(it).or(it.last_owner.filter(|_| has_changed(it))));
         owners.filter(|owner| nodes.contains(owner)).count()
     };
     let is_off = |id: &NodeId| local.found_off.get(id).is_some_and(|at| local.now < at.plus_ms(FOUND_OFF_MS));
