@@ -16,6 +16,8 @@ pub enum Excuse {
     DamagedCopy,
     /// The database needs an operator while a standby lacks the records that it lost in a restart.
     ForgottenRecords,
+    /// The first start of the database needs an operator, because a node that may have started it was removed.
+    RemovedBeforeFirstStart,
     /// The database stays down: a disk was lost, and the operator has removed the other copies.
     AllCopiesLost,
     /// The database stays down: a rule or standby mode excludes its last primary, and no other copy may be promoted.
@@ -40,6 +42,8 @@ pub enum Excuse {
     FailedStop,
     /// A server restarts quickly for longer than usual, because a request or another event has ended its pause.
     PauseEnded,
+    /// A service stays down because it has failed to start on a node, and a retry makes no other service give way.
+    RetryDisplacesNothing,
     /// As in RHEL 6, a request succeeds on another node, because the requested one could not run the service.
     Fallback,
     /// A new configuration has changed the targets of a service since its move was decided.

@@ -357,7 +357,9 @@ impl Sim {
         let mut servers = self.databases.models.values().flat_map(|model| model.servers.values());
         if status.can_accept_loss
             && (self.excuse(Excuse::DamagedCopy, !self.databases.unrepaired.is_empty())
-                || self.excuse(Excuse::ForgottenRecords, servers.any(|server| server.is_incomplete)))
+                || self.excuse(Excuse::ForgottenRecords, servers.any(|server| server.is_incomplete))
+                || self
+                    .excuse(Excuse::RemovedBeforeFirstStart, status.term == 0 && self.effects.contains("removed-node")))
         {
             self.accept_loss(on);
         }
