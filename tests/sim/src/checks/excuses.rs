@@ -20,7 +20,7 @@ pub enum Excuse {
     RemovedBeforeFirstStart,
     /// The database stays down: a disk was lost, and the operator has removed the other copies.
     AllCopiesLost,
-    /// The database stays down: a rule or standby mode excludes its last primary, and no other copy may be promoted.
+    /// The database stays down: a rule or standby mode excludes a node with its data, and the others lack it.
     DataOnExcludedNode,
 
     // Configurations and intents.

@@ -152,7 +152,12 @@ impl Sim {
         let is_excluded =
             |id| state.standby.contains(&id) || checker.is_crowded(service, id) || !checker.lets_start(service, id);
         let is_data_excluded = record.database.as_deref().is_some_and(|database| {
-            database.roster.as_ref().is_some_and(|roster| is_excluded(roster.primary))
+            let waits = |id| {
+                let report = database.reports.get(&id);
+                report.is_some_and(|it| matches!(it.observation.condition, Condition::Standby { .. }))
+            };
+            let has_data = |id| waits(id) || database.roster.as_ref().is_some_and(|it| it.primary == id);
+            state.members.keys().any(|id| has_data(*id) && is_excluded(*id))
                 && nodes.iter().all(|id| is_behind(database, *id, *id))
         });
         (!self.excuse(Excuse::DataOnExcludedNode, is_data_excluded))
