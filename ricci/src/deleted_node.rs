@@ -138,7 +138,8 @@ async fn withdraw(app: &Arc<App>, who: &str, digest: &ConfDigest) -> Result<(), 
         return Ok(());
     }
     tracing::warn!("this node was deleted from its cluster, and now stops and deletes its key: {who}");
-    app.operations.begin(app, HostOperationKind::Stop, true, who).await?;
+    // Disabling the daemons can take longer than the wait before services without fencing start, so that comes last.
+    app.operations.begin(app, HostOperationKind::Stop, false, who).await?;
     let stop = async {
         while app.operations.last().await.is_some_and(|operation| operation.ended_ms.is_none()) {
             tokio::time::sleep(STOP_POLL).await;

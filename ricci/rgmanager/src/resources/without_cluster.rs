@@ -182,7 +182,8 @@ fn step(resource: &Resource, operation: Operation, finished: Option<RunResult>) 
     Step { failure, output }
 }
 
-/// Lets the units of servers start without a permit, on a node that leaves its cluster.
+/// Lets the units of servers start by hand, but not at boot, on a node that leaves its cluster.
 pub async fn remove_guards() {
+    drop_ins::disable_guarded_units(&SystemPaths::default()).await;
     drop_ins::remove_guards(&SystemPaths::default()).await;
 }
