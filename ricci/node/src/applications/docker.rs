@@ -123,6 +123,12 @@ pub struct Volume {
 }
 
 impl Container {
+    /// Docker gives such a volume 64 random digits as its name.
+    pub fn has_unnamed_volume(&self) -> bool {
+        let is_random = |name: &str| name.len() == 64 && name.bytes().all(|it| it.is_ascii_hexdigit());
+        self.mounts().iter().any(|mount| mount.kind == "volume" && is_random(&mount.name))
+    }
+
     pub fn name(&self) -> &str {
         self.names
             .iter()
@@ -302,6 +308,10 @@ pub async fn root_folder() -> Result<String> {
 /// Kills and removes a container. Its volumes stay.
 pub async fn remove(id: &str) -> Result<()> {
     call("DELETE", &format!("/containers/{id}?force=1"), None).await.map(drop)
+}
+
+pub async fn kill(id: &str) -> Result<()> {
+    call("POST", &format!("/containers/{id}/kill"), None).await.map(drop)
 }
 
 /// The last lines of a container's output.

@@ -189,18 +189,37 @@ impl Docker {
         if owner == node || !is_stray || ComposeRecord::read(&one.application).is_some() {
             return Ok(());
         }
-        docker::remove(&container.id).await?;
         let name = one.service.bare();
-        let cause = sentence!(
-            "Containers of {name} were removed from {node}, because the service runs on {owner}",
-            name,
-            node,
-            owner
-        );
-        let remedy = sentence!(
-            "Find out what started the containers on the wrong node. Use docker compose only on the node that \
-             runs the service"
-        );
+        // Only its container leads to an unnamed volume.
+        let (cause, remedy) = if compose::is_by_hand(container) && container.has_unnamed_volume() {
+            if container.runs() {
+                docker::kill(&container.id).await?;
+            }
+            let cause = sentence!(
+                "Containers of {name} that were started by hand on {node} hold data that the service does not use",
+                name,
+                node
+            );
+            (
+                cause,
+                sentence!(
+                    "Copy the files that you need with docker cp, and then remove these containers with docker rm -v"
+                ),
+            )
+        } else {
+            docker::remove(&container.id).await?;
+            let cause = sentence!(
+                "Containers of {name} were removed from {node}, because the service runs on {owner}",
+                name,
+                node,
+                owner
+            );
+            let remedy = sentence!(
+                "Find out what started the containers on the wrong node. Use docker compose only on the node that \
+                 runs the service"
+            );
+            (cause, remedy)
+        };
         let alarm = Alarm {
             service: Some(one.service.clone()),
             ..Alarm::new(AlarmKind::DuplicateContainer, cause, remedy, now)

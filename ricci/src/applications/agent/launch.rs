@@ -157,9 +157,8 @@ impl Action<'_> {
         let Some(config) = ProjectRecord::read(application).config else { return Ok(()) };
         let mut kept = PreparedProject::of(application, config).await?.project.kept();
         kept.retain(|volume| volume.anonymous.is_some());
-        volumes::note_newer_of(application, &kept, false, removed).await?;
         self.keep_unnamed_volumes(&kept, removed).await;
-        self.store_volumes().await
+        Ok(())
     }
 
     /// If that fails, the data stays in Docker's own folder.

@@ -108,7 +108,7 @@ async fn stop(action: &Action<'_>, record: Option<ComposeRecord>) -> Result<()> 
             }
         }
         let mut foreign = volumes::started_containers(application).await.unwrap_or_default();
-        foreign.retain(|it| compose::is_by_hand(it) && it.mounts().iter().any(volumes::is_unnamed));
+        foreign.retain(|it| compose::is_by_hand(it) && it.has_unnamed_volume());
         action.take_down(&record).await?;
         if was_started {
             drop(action.store_volumes().await);

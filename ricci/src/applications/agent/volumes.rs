@@ -63,11 +63,6 @@ pub(crate) async fn in_docker(volume: &ManagedVolume, containers: &[Container]) 
     Ok(docker::volume(name).await?.and_then(|found| Some((name.clone(), found.own_folder?))))
 }
 
-/// Docker gives such a volume 64 random digits as its name.
-pub(super) fn is_unnamed(mount: &docker::Mount) -> bool {
-    mount.kind == "volume" && mount.name.len() == 64 && mount.name.bytes().all(|it| it.is_ascii_hexdigit())
-}
-
 pub(super) fn rename(from: &Path, to: &Path) -> Result<()> {
     let renamed = std::fs::rename(from, to).and_then(|()| std::fs::File::open(to.parent().unwrap_or(to))?.sync_all());
     renamed.with_context(|| format!("cannot rename {} to {}", from.display(), to.display()))

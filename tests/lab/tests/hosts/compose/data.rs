@@ -247,18 +247,21 @@ fn unnamed_volume_that_was_written_beside_the_cluster_is_never_dropped() -> Resu
             shop.sh(host, "systemctl start --no-block rgmanager")?;
             cluster.wait_members(host, &[1, 2], SOON)
         };
-        // The node that ran the service last has its newest data.
         shop.sh(1, "clusvcadm -d shop")?;
         by_hand(1, "new")?;
         shop.shows(1, RUNNING, NONE)?;
         shop.shows(1, "clusvcadm -e shop -m node2; clustat -s shop", "started")?;
-        ensure!(shop.sh(2, "docker exec shop-web-1 ls /cache")? == "new\n", "the service is back on its former volume");
-        shop.shows(2, PROBLEMS, "was re-created; its previous data is in")?;
-        shop.sh(2, &format!("ls {DATA}/replaced/*/old"))?;
-
-        // The owner keeps its data.
-        by_hand(1, "stray")?;
+        ensure!(shop.sh(2, "docker exec shop-web-1 ls /cache")? == "old\n", "the service has lost its data");
         shop.shows(2, PROBLEMS, "that were started by hand wrote to a separate volume")?;
-        shop.sh(2, &format!("ls {DATA}/by-hand/*/stray; docker exec shop-web-1 ls /cache/new")).map(drop)
+        shop.sh(2, &format!("ls {DATA}/by-hand/*/new"))?;
+
+        // rgmanager keeps running on the node with the stray containers.
+        shop.sh(1, "clusvcadm -d shop")?;
+        compose(shop, 1, "up -d; docker exec shop-web-1 touch /cache/stray")?;
+        shop.sh(1, "clusvcadm -e shop -m node2")?;
+        shop.shows(2, PROBLEMS, "started by hand on node1 hold data")?;
+        shop.shows(1, "docker inspect -f '{{.State.Status}}' shop-web-1", "exited")?;
+        shop.sh(1, "docker cp shop-web-1:/cache/stray /root/")?;
+        shop.sh(2, "docker exec shop-web-1 ls /cache/old").map(drop)
     })
 }
