@@ -66,10 +66,11 @@ fn announce_restart(copy: &CopyStatus) {
     });
 }
 
-/// Returns the settings with which the instances cannot run, each with the cause.
+/// Returns the settings with which the instances cannot run, each with the cause. `which`: "new" or "previous".
 pub(super) fn follow(
     name: &ServiceName,
     database: &Database,
+    which: &str,
     status: impl Fn() -> Option<ClusterStatus>,
 ) -> Result<BTreeMap<String, String>, CcsError> {
     let service = || status()?.service(name).cloned();
@@ -95,7 +96,7 @@ pub(super) fn follow(
             Progress::Done => {
                 current().find_map(|copy| copy.figures.warning.as_ref()).into_iter().for_each(warn);
                 if restarts && refused.is_empty() {
-                    print(&format!("{name} is running with the new settings.\n"));
+                    print(&format!("{name} is running with the {which} settings.\n"));
                 }
                 return Ok(refused);
             }

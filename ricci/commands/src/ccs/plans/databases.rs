@@ -121,14 +121,16 @@ fn await_settings(target: &mut Target, before: &Conf, name: &ServiceName) -> Res
     let earlier = &edits::find(before, name)?.1.settings;
     let read = SourceConf::of(target)?;
     let database = edits::find(&read.conf, name)?.1;
-    let mut refused = database_settings::follow(name, database, || status(target))?;
+    let mut refused = database_settings::follow(name, database, "new", || status(target))?;
     refused.retain(|setting, _| database.settings.get(setting) != earlier.get(setting));
     let Some(cause) = refused.values().next() else { return Ok(()) };
     let read = SourceConf::of(target)?;
     let settings = refused.keys().map(|setting| (setting.clone(), earlier.get(setting).cloned())).collect();
     let undo = edits::change(&read.document, &read.conf, name, &SettingsChange { settings, ..Default::default() })?;
     target.write(&read.source, &read.edited(&[undo])?, WriteOptions::default())?;
-    database_settings::follow(name, edits::find(&SourceConf::of(target)?.conf, name)?.1, || status(target))?;
+    database_settings::follow(name, edits::find(&SourceConf::of(target)?.conf, name)?.1, "previous", || {
+        status(target)
+    })?;
     let settings = Vec::from_iter(refused.keys().map(String::as_str)).join(", ");
     let name = name.bare();
     Err(CcsError::new(format!("the change of {settings} was taken back, because {name} cannot run with it: {cause}")))
