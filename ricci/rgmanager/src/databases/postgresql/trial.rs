@@ -24,12 +24,20 @@ fn session_libraries(settings: &str) -> Vec<String> {
     [listed("session_preload_libraries", ""), listed("local_preload_libraries", "$libdir/plugins/")].concat()
 }
 
+/// The server binds its addresses when it starts, and gets the floating IP only after its promotion.
+fn has_wildcard(addresses: &str) -> bool {
+    addresses.split(',').any(|it| ["*", "0.0.0.0", "::"].contains(&it.trim()))
+}
+
 impl Files {
     /// See `Server::try_settings`.
     pub(super) async fn try_settings(&self, ctx: &Context, replaced: &[String]) -> DriverResult<()> {
         let (mut settings, ignored) = self.valid_settings(ctx).await?;
         if let Some((_, why)) = ignored.into_iter().find(|(name, _)| replaced.contains(name)) {
             return Err(why);
+        }
+        if last_setting(&settings, "listen_addresses").is_some_and(|list| !has_wildcard(&list)) {
+            return Err("listen_addresses needs *, 0.0.0.0 or ::, or clients cannot reach the floating IP".into());
         }
         // The process locks its data folder. Relative paths in settings must lead to the same files.
         let scratch = self.run.join("trial");
