@@ -176,6 +176,7 @@ for service in corosync dlm; do
     put 644 "packaging/$service/ricci.conf" "/usr/lib/systemd/system/$service.service.d/ricci.conf"
 done
 put 644 packaging/drbd/ricci.conf /usr/lib/systemd/system/drbd@.service.d/ricci.conf
+put 644 packaging/sleep/ricci.conf /usr/lib/systemd/system/sleep.target.d/ricci.conf
 put 644 packaging/heartbeat/logrotate.d/heartbeat %{_sysconfdir}/logrotate.d/heartbeat
 ln -s rgmanager.service %{buildroot}/usr/lib/systemd/system/heartbeat.service
 mkdir -p %{buildroot}%{_bindir} %{buildroot}%{_datadir}/heartbeat
