@@ -201,7 +201,7 @@ pub(crate) async fn remove_guards(places: &SystemPaths) {
 
 /// Keeps the guarded units from starting at boot once their guards are gone. They still run on another node.
 pub(crate) async fn disable_guarded_units(places: &SystemPaths) {
-    let folders = std::fs::read_dir(&places.unit_guards).into_iter().flatten().flatten();
+    let folders = fs::read_dir(&places.unit_guards).into_iter().flatten().flatten();
     let guarded = folders.filter(|folder| folder.path().join(GUARD_FILE).exists());
     let units = Vec::from_iter(guarded.filter_map(|it| Some(it.file_name().to_str()?.strip_suffix(".d")?.to_owned())));
     for unit in units {
