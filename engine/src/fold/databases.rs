@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use model::conf::services::databases::{ELEMENT, ReplicationMode};
 use model::conf::types::Conf;
+use model::feature::Feature;
 use model::ids::{NodeId, ResourceName, ServiceName, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence;
@@ -46,8 +47,14 @@ impl ReplicatedState {
     ) {
         let has_it = |name: &&ServiceName| self.database(conf, name).is_some_and(|it| it.replication.name == database);
         let Some(service) = conf.services_with_database().iter().find(has_it) else { return };
+        let prefers_successor = self.supports(Feature::LateSuccessors);
         self.change_database((at, conf, service), folded, |replication, step| match news {
-            DatabaseMessage::Disk(saved) => replication.note_disk(from, saved),
+            DatabaseMessage::Disk(saved) => {
+                if prefers_successor && saved.as_ref().is_some_and(|saved| replication.is_overruled_by(&saved.roster)) {
+                    replication.withdraw_roster();
+                }
+                replication.note_disk(from, saved);
+            }
             DatabaseMessage::Saved { roster, failed } if replication.roster.as_ref() == Some(&roster) => {
                 replication.saved_by.insert(from, failed.is_none());
                 if let Some(why) = failed {
@@ -535,6 +542,25 @@ impl Replication {
         self.propose(roster);
         self.ignores_votes |= lacks_votes;
         self.vacancy.iter_mut().for_each(|vacancy| vacancy.accepts_loss = true);
+    }
+
+    /// Whether an operator has given up the roster of this cluster for another one, and the cluster has not used it yet.
+    /// That happens if a node that was given up forms the cluster before its successor joins.
+    fn is_overruled_by(&self, other: &Roster) -> bool {
+        let is_unused = self.promotion.is_none() && self.vacancy.as_ref().is_some_and(|vacancy| !vacancy.has_crashed);
+        let is_earlier = |own: &Roster| {
+            own.lineage == other.lineage && own.version.forced < other.version.forced && own.term < other.term
+        };
+        is_unused && self.roster.as_ref().is_some_and(is_earlier)
+    }
+
+    /// The roster is chosen from the members' disks again, as when the cluster formed.
+    fn withdraw_roster(&mut self) {
+        self.roster = None;
+        self.saved_by.clear();
+        self.is_in_force = false;
+        self.sole = None;
+        self.vacancy = Some(PrimaryVacancy::default());
     }
 
     fn note_disk(&mut self, from: NodeId, saved: Option<SavedRoster>) {

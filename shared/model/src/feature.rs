@@ -21,13 +21,15 @@ pub const OLDEST_RELEASE: &str = "0.6.0";
 pub enum Feature {
     /// The members turn away a node whose protocol is below `OLDEST_PROTOCOL`.
     UnsupportedNodes,
+    /// Until the first promotion, the roster of an accepted loss replaces the one that it has overruled.
+    LateSuccessors,
 }
 
 impl Feature {
     /// The first protocol that has it.
     pub fn since(self) -> u8 {
         match self {
-            Self::UnsupportedNodes => 13,
+            Self::UnsupportedNodes | Self::LateSuccessors => 13,
         }
     }
 
