@@ -15,7 +15,7 @@ use model::status::{
     ApplicationFault, ApplicationStatus, ClusterStatus, Command, CopyFigures, CopyStatus, DatabaseStatus, Failure,
     FenceConfirmationKind, FenceOutcome, FenceProof, FenceVerdict, FencingStatus, FencingStep, FolderCopy,
     FolderReport, FolderStatus, NodeFault, NodeReadiness, Phase, ReadyState, RequestStatus, ResourceState,
-    ResourceStatus, TargetStatus,
+    ResourceStatus, TargetStatus, UnusedFile,
 };
 
 const TABLE_HEAD: &str = " Member Name                             ID   Status\n";
@@ -214,9 +214,16 @@ fn manual_page_documents_exactly_the_json_fields() {
     let mut found = BTreeSet::new();
     fields(&serde_json::to_value(full_status()).unwrap(), "", &mut found);
     let promised = promised();
-    // The fields of a reason or an order depend on its code. An attempt has the same fields everywhere.
-    let open =
-        ["services[].reason.", "services[].request.command.", "nodes[].fencing.last.", "nodes[].last_fenced.how."];
+    // The fields of a reason or an order depend on its code. An attempt has the same fields everywhere. The page does
+    // not promise the contents of refused settings and of an unused file.
+    let open = [
+        "services[].reason.",
+        "services[].request.command.",
+        "nodes[].fencing.last.",
+        "nodes[].last_fenced.how.",
+        "services[].database.copies[].figures.refused_settings.",
+        "services[].database.copies[].figures.unused_file.",
+    ];
     // Objects whose fields are listed individually, and the two that hold an agent's claims.
     let covered = ["conf", "quorum", "nodes", "services", "nodes[].last_fenced.how"];
     found.retain(|path| !open.iter().any(|open| path.starts_with(open)) && !covered.contains(&path.as_str()));
@@ -285,7 +292,13 @@ fn full_status() -> ClusterStatus {
     });
     service.checks = vec![serde_json::from_value(check).unwrap()];
     service.keeps_failing = true;
-    let figures = CopyFigures { write_refusal: Some("read_only is on".into()), ..CopyFigures::default() };
+    let figures = CopyFigures {
+        write_refusal: Some("read_only is on".into()),
+        settings_id: Some("1".into()),
+        refused_settings: [("work_mem".into(), "invalid".into())].into(),
+        unused_file: Some(Box::new(UnusedFile { path: "/etc/redis/redis.conf".into(), arguments: Vec::new() })),
+        ..CopyFigures::default()
+    };
     service.database = Some(Box::new(DatabaseStatus {
         copies: vec![CopyStatus { figures, ..CopyStatus::default() }],
         can_start_empty: true,
