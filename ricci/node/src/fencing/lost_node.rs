@@ -49,7 +49,7 @@ impl LostNodeSearch {
         let local = netlink::addresses().unwrap_or_default();
         let all = self.links.iter().chain(&self.identity.addresses).chain(self.floating.iter().take(ADDRESSES_MAX));
         let mut seen = BTreeSet::from_iter(local.iter().map(|own| own.address));
-        let asked = Vec::from_iter(all.copied().filter(|address| seen.insert(*address)));
+        let asked = Vec::from_iter(all.copied().filter(|address| !address.is_loopback() && seen.insert(*address)));
         let answers = join_all(asked.into_iter().map(|address| async move {
             let is_node =
                 Box::pin(responds(address)).await && self.is_node(address, neighbor(address).await.as_deref());
