@@ -12,6 +12,9 @@ pub enum Excuse {
     // Databases.
     /// The first promotion after an operator has accepted a loss lacks acknowledged commits.
     AcceptedLoss,
+    /// A copy whose commits were given up is promoted once more, in a cluster that lacks its successor or has a member
+    /// of 0.6.0.
+    SuccessorUnheard,
     /// The database needs an operator while a copy is damaged, or set aside by an accepted loss.
     DamagedCopy,
     /// The database needs an operator while a standby lacks the records that it lost in a restart.

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use engine::Event;
 use engine::database::{Job, JobId, SavedRoster};
+use model::feature::Feature;
 use model::ids::{NodeId, ServiceName};
 
 use crate::checks::excuses::Excuse;
@@ -240,16 +241,19 @@ impl Sim {
             return;
         }
         let reachable = self.reachable_from(id);
+        self.note_unheard_successors(id);
         let mut around =
             StepContext { now: self.now, rng: &mut self.rng, habits: self.databases.habits, reachable: &reachable };
         let (mut events, mut lines, mut violation, mut has_changed, mut until) =
             (Vec::new(), Vec::new(), None, false, None);
         let mut has_lost_commits = false;
+        let mut has_returned = false;
         for (name, model) in self.databases.models.iter_mut().filter(|(_, model)| model.servers.contains_key(&id)) {
             let was_busy = model.servers[&id].busy_until();
             has_changed |= model.step(id, &mut around);
             lines.append(&mut model.lines);
             has_lost_commits |= std::mem::take(&mut model.has_lost_as_accepted);
+            has_returned |= std::mem::take(&mut model.has_returned_to_given_up);
             if self.databases.unrepaired.contains(&id)
                 && model.is_sound(id, around.now)
                 && self.databases.rosters.contains_key(&(id, name.clone()))
@@ -268,6 +272,7 @@ impl Sim {
             }
         }
         self.excuse(Excuse::AcceptedLoss, has_lost_commits);
+        self.excuse(Excuse::SuccessorUnheard, has_returned);
         lines.into_iter().for_each(|line| self.tell(|| line));
         violation.into_iter().for_each(|violation| self.violate(|| violation));
         if let Some(until) = until {
@@ -277,6 +282,15 @@ impl Sim {
             self.plan_database_steps();
         }
         events.into_iter().for_each(|event| self.happen(id, event));
+    }
+
+    fn note_unheard_successors(&mut self, id: NodeId) {
+        let state = self.daemon(id).and_then(|daemon| daemon.engine.replicated());
+        let heard = state.filter(|state| state.supports(Feature::LateSuccessors));
+        let heard = Vec::from_iter(heard.into_iter().flat_map(|state| state.members.keys().copied()));
+        for model in self.databases.models.values_mut() {
+            model.is_successor_unheard = model.given_up.as_ref().is_some_and(|(node, _)| !heard.contains(node));
+        }
     }
 
     /// The database servers of a node are killed.

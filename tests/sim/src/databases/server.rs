@@ -113,6 +113,12 @@ pub(super) struct Model {
     pub(super) is_loss_accepted: bool,
     /// A promotion has just made use of that.
     pub(super) has_lost_as_accepted: bool,
+    /// The node that was promoted then, and the commits that it lacked.
+    pub(super) given_up: Option<(NodeId, BTreeSet<u64>)>,
+    /// The cluster of the stepping node cannot know of that loss: the successor is no member, or a member runs 0.6.0.
+    pub(super) is_successor_unheard: bool,
+    /// A promotion has just gone back to the commits that were given up, for that reason.
+    pub(super) has_returned_to_given_up: bool,
     /// Who acknowledged last, and when.
     pub(super) last_acknowledged: Option<(NodeId, u64)>,
     pub(super) violation: Option<String>,
@@ -377,6 +383,14 @@ impl Model {
         } else if lost > 0 && is_accepted {
             self.has_lost_as_accepted = true;
             self.lines.push(format!("writer: acknowledged commits are missing on n{id}, as accepted"));
+            self.given_up = Some((id, &self.promised - &has));
+            self.promised.retain(|commit| has.contains(commit));
+        } else if lost > 0
+            && self.is_successor_unheard
+            && self.given_up.take_if(|(_, commits)| !commits.is_disjoint(&has)).is_some()
+        {
+            self.has_returned_to_given_up = true;
+            self.lines.push(format!("writer: n{id} serves the data that was given up, without the later commits"));
             self.promised.retain(|commit| has.contains(commit));
         } else if lost > 0 {
             self.violation = Some(format!("n{id} is promoted without {lost} acknowledged commits"));
