@@ -112,6 +112,8 @@ fn existing_redis_is_taken_over_and_given_back_and_lost_writes_are_set_aside() -
     db.sh(standby, "pkill -STOP -x redis-server")?;
     let filler = format!("head -c 30000000 /dev/zero | {cli} -x set filler && {cli} set last unconfirmed");
     lab.sh_ok(Endpoint::Client, &filler)?;
+    // Redis postpones the next write to its log while it syncs the filler.
+    see(&db, Endpoint::Host(primary), "grep -rq unconfirmed /var/lib/redis && echo logged", "logged")?;
     lab.power_off(primary)?;
     db.sh(standby, "pkill -CONT -x redis-server")?;
     db.wait_copies(&[standby])?;
