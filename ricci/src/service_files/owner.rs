@@ -126,7 +126,7 @@ async fn look_at_edits(
     let Err(why) = recorded else { return Ok(if memory.edited.is_some() { rest } else { ScanResponse::Fine }) };
     let name = ctx.name.bare();
     let node = &ctx.me;
-    let command = sync_command(&ctx.name, &ctx.me);
+    let command = format!("{} accept=removed-files", sync_command(&ctx.name, &ctx.me));
     Ok(ScanResponse::Problem {
         cause: sentence!(
             "The changes to {files} on {node} are not copied to the failover nodes of {name}: {why}",
