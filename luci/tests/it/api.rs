@@ -286,7 +286,6 @@ async fn a_script_learns_the_agents_and_builds_the_tree_of_a_service() {
     fake.change(|world| world.resource_agents.insert("ocf:acme:widget".into(), WIDGET.into()));
     let nodes = vec![fake.node("node1").await, fake.node("node2").await];
     // Current nodes can store secrets.
-    fake.change(|world| world.nodes.values_mut().for_each(|node| node.secrets = Some(Default::default())));
     let luci = TestApp::new().await;
     let mut script = Script::new(&luci, Role::Administrator).await;
     script.create(&luci, &nodes).await;
@@ -429,7 +428,7 @@ async fn a_request_repeated_with_its_key_is_carried_out_once() {
 
 #[tokio::test]
 async fn secrets_are_not_told_and_come_back_with_a_text_that_was_read() {
-    let (_luci, fake, _nodes, mut script) = stage().await;
+    let (luci, fake, _nodes, mut script) = stage().await;
     let device = json!({
         "edit": "add-fence-device", "name": "bmc", "agent": "fence_ipmilan",
         "attributes": { "ipaddr": "10.0.0.1", "login": "admin", "passwd": "hunter2" },
@@ -437,11 +436,13 @@ async fn secrets_are_not_told_and_come_back_with_a_text_that_was_read() {
     let body = json!({ "base": 1, "message": "bmc added", "edits": [device] });
     let (status, done) = script.ask("POST", "/api/v1/clusters/alpha/config/edits", body).await;
     assert_eq!(status, StatusCode::CREATED, "{done}");
+    fake.write_passwords_into_conf();
+    luci.login("rita", Role::Viewer).await.wait_for("/clusters/alpha/configure", "changed outside luci").await;
     let read = script.get("/api/v1/clusters/alpha/config").await;
     let text = read["text"].as_str().expect("text");
     assert!(!text.contains("hunter2") && text.contains("bmc"), "{text}");
     let text = text.replace("10.0.0.1", "10.0.0.2");
-    let body = json!({ "base": 2, "message": "moved", "text": text });
+    let body = json!({ "base": 3, "message": "moved", "text": text });
     let (status, done) = script.ask("PUT", "/api/v1/clusters/alpha/config", body).await;
     assert_eq!(status, StatusCode::CREATED, "{done}");
     fake.change(|world| {

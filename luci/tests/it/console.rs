@@ -395,6 +395,8 @@ async fn fence_passwords_are_shown_nowhere_and_kept_when_left_empty() {
     ];
     let answer = browser.submit(&form, page, &fields).await;
     assert_eq!(answer.status, StatusCode::SEE_OTHER, "{}", answer.text());
+    fake.write_passwords_into_conf();
+    browser.wait_for("/clusters/alpha/configure", "changed outside luci").await;
     let device = "/clusters/alpha/fence-devices/bmc1";
     browser
         .submit(device, device, &[("name", "bmc1"), ("a-ipaddr", "10.0.0.2"), ("a-login", "root"), ("a-passwd", "")])

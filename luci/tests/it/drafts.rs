@@ -416,14 +416,16 @@ fn text_of(page: &Answer) -> String {
     text.replace("&#60;", "<").replace("&#62;", ">").replace("&#34;", "\"").replace("&#39;", "'").replace("&#38;", "&")
 }
 
-/// Adds two fence devices with inline passwords in cluster.conf, as on nodes with an older ricci.
+/// Adds two fence devices, with their passwords in cluster.conf.
 async fn add_devices(browser: &mut Browser, fake: &Fake) {
     let page = "/clusters/alpha/add-fence-device";
     for (name, password) in [("bmc1", "geheim-1"), ("bmc2", "geheim-2")] {
         let fields = [("name", name), ("agent", "fence_ipmilan"), ("a-ipaddr", "10.0.0.1"), ("a-passwd", password)];
         done(browser, &format!("{page}?agent=fence_ipmilan"), page, &fields).await;
     }
+    fake.write_passwords_into_conf();
     assert!(conf_of(fake, "node1").contains("geheim-1"));
+    browser.wait_for("/clusters/alpha/configure", "changed outside luci").await;
 }
 
 #[tokio::test]
@@ -468,7 +470,7 @@ async fn a_password_stays_hidden_when_its_mark_is_moved_into_a_comment() {
     assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY);
     assert!(refused.text().contains("is not a valid password placeholder here"), "{}", refused.text());
     let mut reader = luci.login("rita", Role::Viewer).await;
-    for version in 1..=3 {
+    for version in 1..=4 {
         let page = reader.get(&format!("/clusters/alpha/configure/versions/{version}")).await;
         assert!(!page.body.contains("geheim"), "{}", page.text());
     }

@@ -200,5 +200,6 @@ async fn pasted_addresses_are_converted_in_every_kind_of_form() {
         scene.send(&page, &to, &[fields, &[(field, pasted)]].concat()).await;
         assert!(scene.conf().contains(stored), "{stored}: {}", scene.conf());
     }
-    assert!(scene.conf().contains("ｐｗ"), "a password stays as it is: {}", scene.conf());
+    let secrets = scene.fake.change(|world| world.nodes["node1"].secrets.clone());
+    assert_eq!(Vec::from_iter(secrets.values()), ["ｐｗ"], "a password stays as it is");
 }

@@ -82,7 +82,6 @@ pub(crate) async fn add_fake_cluster(
             node.pinned.insert(luci.clone());
             (node.conf, node.key) = (Some(text.to_owned()), Some("a2V5".into()));
             (node.running, node.enabled, node.allows_updates) = (true, true, true);
-            node.secrets = Some(Default::default());
         }
         world.proven.extend(NODES.map(|name| (name.to_owned(), Time(now().0 - 3_600_000))));
         world.fence_agents.insert("fence_ipmilan".into(), FENCE_AGENT.into());

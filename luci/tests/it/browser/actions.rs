@@ -828,7 +828,6 @@ impl ActionRun {
         let fake = Fake::new();
         let luci = TestApp::new().await;
         scene::cluster(&luci, &fake).await;
-        fake.change(|world| world.nodes.values_mut().for_each(|node| node.secrets = Some(Default::default())));
         let judge = luci.login("judge", Role::Administrator).await;
         let mut dave = luci.login("dave", Role::Viewer).await;
         dave.submit(
@@ -1127,7 +1126,7 @@ impl ActionRun {
         }
         self.look_around().await;
         let old = Fake::new();
-        let node7 = new_node(&old, "node7").await;
+        let node7 = old.node("node7").await;
         let port = node7.address.port().to_string();
         let node = [
             ("name", "delta"),
@@ -1161,7 +1160,7 @@ impl ActionRun {
 
     /// Adds and removes nodes and clusters.
     async fn come_and_go(&mut self) {
-        let node4 = new_node(&self.fake, "node4").await;
+        let node4 = self.fake.node("node4").await;
         let right = |port: u16, name: &'static str| (name, port, PASSWORD);
         self.task(
             of_cluster!("/add-node"),
@@ -1192,7 +1191,7 @@ impl ActionRun {
         // A wrong password fails the task and the correct one resumes it; another task is abandoned. Each `World` holds
         // one cluster.
         let (beta, gamma) = (Fake::new(), Fake::new());
-        let (node5, node6) = (new_node(&beta, "node5").await, new_node(&gamma, "node6").await);
+        let (node5, node6) = (beta.node("node5").await, gamma.node("node6").await);
         let wrong = ("node5", node5.address.port(), "wrong");
         let task = self.task("/create-cluster", "/create-cluster", wrong, Some("beta"), "task-failed").await;
         self.pressed.insert("/tasks/{task}/retry");
@@ -1242,13 +1241,6 @@ impl ActionRun {
         self.tell(destroy).await;
         assert!(beta.change(|world| world.nodes["node5"].conf.is_none()), "beta was not destroyed");
     }
-}
-
-/// A node that can store secrets.
-async fn new_node(fake: &Fake, name: &str) -> FakeNode {
-    let node = fake.node(name).await;
-    fake.change(|world| world.nodes.get_mut(name).expect("node").secrets = Some(Default::default()));
-    node
 }
 
 /// Creates the first administrator on a fresh luci.

@@ -117,8 +117,7 @@ pub struct NodeState {
     /// Refuses to start, with this text.
     pub start_fails: Option<String>,
     pub starts: u32,
-    /// Secrets by name; `None`: an older ricci without support for secrets.
-    pub secrets: Option<BTreeMap<String, String>>,
+    pub secrets: BTreeMap<String, String>,
     /// The fence_xvm key, in base64.
     pub fence_key: Option<String>,
     pub keys_made: u32,
@@ -283,6 +282,21 @@ impl Fake {
         let result = change(&mut self.world.lock().expect("lock"));
         self.changed.send_modify(|count| *count += 1);
         result
+    }
+
+    /// Saves a version with the passwords in cluster.conf, as in a file that was written by hand.
+    pub fn write_passwords_into_conf(&self) {
+        self.change(|world| {
+            for node in world.nodes.values_mut() {
+                let Some(mut text) = node.conf.take() else { continue };
+                for (name, value) in &node.secrets {
+                    text = text.replace(&sealed::reference(name), value);
+                }
+                let version = load(&text).conf.expect("a configuration").version.0;
+                let attribute = |version| format!("config_version=\"{version}\"");
+                node.conf = Some(text.replace(&attribute(version), &attribute(version + 1)));
+            }
+        });
     }
 
     /// Starts a node.
@@ -1211,29 +1225,23 @@ async fn storage_step(State(server): State<Server>, Json(request): Json<StepRequ
 }
 
 fn secrets_missing(node: &NodeState) -> Vec<String> {
-    let (Some(secrets), Some(text)) = (&node.secrets, &node.conf) else { return Vec::new() };
+    let Some(text) = &node.conf else { return Vec::new() };
     let references = sealed::references(&load(text).document);
     let names = references.iter().filter_map(|found| sealed::referred(&found.value));
-    names.filter(|name| !secrets.contains_key(*name)).map(str::to_owned).collect()
+    names.filter(|name| !node.secrets.contains_key(*name)).map(str::to_owned).collect()
 }
 
 async fn secret(State(server): State<Server>, Path(name): Path<String>) -> Response {
     let node = server.fake.world.lock().expect("lock").nodes[&server.name].clone();
-    let Some(secrets) = node.secrets else { return no_path(&format!("/v1/secrets/{name}")) };
-    match secrets.get(&name).cloned() {
+    match node.secrets.get(&name).cloned() {
         Some(value) => Json(Secret { value }).into_response(),
         None => problem(StatusCode::NOT_FOUND, ProblemCode::NotFound, "there is no such secret"),
     }
 }
 
 async fn put_secret(State(server): State<Server>, Path(name): Path<String>, Json(secret): Json<Secret>) -> Response {
-    server.fake.change(|world| match &mut world.nodes.get_mut(&server.name).expect("node").secrets {
-        Some(secrets) => {
-            secrets.insert(name, secret.value);
-            StatusCode::NO_CONTENT.into_response()
-        }
-        None => no_path(&format!("/v1/secrets/{name}")),
-    })
+    server.fake.change(|world| world.nodes.get_mut(&server.name).expect("node").secrets.insert(name, secret.value));
+    StatusCode::NO_CONTENT.into_response()
 }
 
 /// The response of an older ricci.

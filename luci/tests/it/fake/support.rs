@@ -90,7 +90,7 @@ async fn usage(State(server): State<Server>) -> Response {
 }
 
 fn mask(node: &NodeState) -> Mask {
-    let stored: Vec<String> = node.secrets.iter().flat_map(|secrets| secrets.values().cloned()).collect();
+    let stored: Vec<String> = node.secrets.values().cloned().collect();
     Mask::of_conf(node.conf.as_deref().unwrap_or_default(), &stored)
 }
 

@@ -127,15 +127,6 @@ async fn a_form_adds_its_change_to_a_draft_on_request() {
     assert!(browser.get("/clusters/alpha/draft").await.text().contains("fence device pdu added"));
 }
 
-/// Enables secret storage on all nodes.
-fn keep_secrets(fake: &Fake) {
-    fake.change(|world| {
-        for node in world.nodes.values_mut() {
-            node.secrets = Some(std::collections::BTreeMap::new());
-        }
-    });
-}
-
 fn conf(fake: &Fake) -> String {
     fake.change(|world| world.nodes["node1"].conf.clone()).expect("conf")
 }
@@ -146,14 +137,13 @@ const DEVICE: [(&str, &str); 4] =
 #[tokio::test]
 async fn a_password_goes_to_the_nodes_and_only_its_name_into_the_configuration() {
     let (luci, fake, _nodes, mut browser) = cluster().await;
-    keep_secrets(&fake);
     let page = "/clusters/alpha/add-fence-device";
     let added = browser.submit(&format!("{page}?agent=fence_test"), page, &DEVICE).await;
     assert_eq!(added.status, StatusCode::SEE_OTHER, "{}", added.text());
     let conf = conf(&fake);
     assert!(conf.contains("password=\"secret:pdu.password.") && !conf.contains("canary-1"), "{conf}");
     for node in ["node1", "node2"] {
-        let secrets = fake.change(|world| world.nodes[node].secrets.clone()).expect("secrets");
+        let secrets = fake.change(|world| world.nodes[node].secrets.clone());
         assert_eq!(secrets.values().collect::<Vec<_>>(), ["canary-1"], "{node}");
     }
     // An empty field keeps the existing secret.
@@ -177,7 +167,6 @@ async fn a_password_goes_to_the_nodes_and_only_its_name_into_the_configuration()
 #[tokio::test]
 async fn a_draft_holds_no_secret_either() {
     let (luci, fake, _nodes, mut browser) = cluster().await;
-    keep_secrets(&fake);
     browser.submit("/clusters/alpha/configure", "/clusters/alpha/draft/begin", &[]).await;
     let page = "/clusters/alpha/add-fence-device";
     let added = browser.submit(&format!("{page}?agent=fence_test"), page, &DEVICE).await;
@@ -194,13 +183,12 @@ async fn a_draft_holds_no_secret_either() {
 #[tokio::test]
 async fn a_node_that_lacks_a_secret_gets_it_from_another_one() {
     let (_luci, fake, _nodes, mut browser) = cluster().await;
-    keep_secrets(&fake);
     let page = "/clusters/alpha/add-fence-device";
     browser.submit(&format!("{page}?agent=fence_test"), page, &DEVICE).await;
-    fake.change(|world| world.nodes.get_mut("node2").expect("node").secrets = Some(std::collections::BTreeMap::new()));
+    fake.change(|world| world.nodes.get_mut("node2").expect("node").secrets.clear());
     let begun = std::time::Instant::now();
     loop {
-        let secrets = fake.change(|world| world.nodes["node2"].secrets.clone()).expect("secrets");
+        let secrets = fake.change(|world| world.nodes["node2"].secrets.clone());
         if secrets.values().any(|value| value == "canary-1") {
             break;
         }
@@ -212,19 +200,13 @@ async fn a_node_that_lacks_a_secret_gets_it_from_another_one() {
 #[tokio::test]
 async fn plain_passwords_keep_working_and_move_out_when_somebody_asks_for_it() {
     let (_luci, fake, _nodes, mut browser) = cluster().await;
-    // A node whose ricci is too old: its rgmanager would mistake a reference for the password.
     let page = "/clusters/alpha/add-fence-device";
     let added = browser.submit(&format!("{page}?agent=fence_test"), page, &DEVICE).await;
     assert_eq!(added.status, StatusCode::SEE_OTHER, "{}", added.text());
+    fake.write_passwords_into_conf();
     assert!(conf(&fake).contains("password=\"canary-1\""));
     let devices = "/clusters/alpha/fence-devices";
-    let refused = browser.submit(devices, "/clusters/alpha/move-secrets", &[]).await;
-    assert_eq!(refused.status, StatusCode::CONFLICT);
-    let says = "is too old and cannot store passwords; update ricci on that node";
-    assert!(refused.text().contains(says) && !refused.body.contains("no path"), "{}", refused.text());
-    keep_secrets(&fake);
-    let offered = browser.get(devices).await;
-    assert!(offered.body.contains("data-test=\"move-secrets\""), "{}", offered.body);
+    browser.wait_for(devices, "data-test=\"move-secrets\"").await;
     let moved = browser.submit(devices, "/clusters/alpha/move-secrets", &[]).await;
     assert_eq!(moved.status, StatusCode::SEE_OTHER, "{}", moved.text());
     let conf = conf(&fake);
@@ -323,7 +305,6 @@ const LADDER: &str = "/clusters/alpha/nodes/node1/fence-test";
 #[tokio::test]
 async fn the_ladder_is_climbed_from_every_node_that_may_have_to_fence() {
     let (_luci, fake, _nodes, mut browser) = cluster().await;
-    keep_secrets(&fake);
     with_method(&mut browser, "1").await;
     assert!(browser.get("/clusters/alpha").await.body.contains("data-test=\"unproven\""));
     let task = browser.submit(LADDER, LADDER, &[]).await.location.expect("task");

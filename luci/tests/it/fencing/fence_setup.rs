@@ -17,7 +17,6 @@ fn filled<'a>(third: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a 
 #[tokio::test]
 async fn one_form_fences_all_nodes_and_one_task_power_cycles_them_in_turn() {
     let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
-    stage.fake.change(|world| world.nodes.values_mut().for_each(|node| node.secrets = Some([].into())));
     let form = stage.browser.get(FORM).await;
     assert!(form.body.contains("value=\"192.0.2.2\"") && form.text().matches("Detected from the BMC").count() == 2);
     assert!(form.text().contains("No usable watchdog was found on node3."), "{}", form.text());
@@ -123,7 +122,6 @@ async fn smart_plugs_of_an_unknown_agent_are_set_up_from_its_metadata() {
     let fake = Fake::new();
     fake.change(|world| world.fence_agents.insert("fence_plug".into(), metadata));
     let mut stage = stage(fake, &["node1", "node2"]).await;
-    stage.fake.change(|world| world.nodes.values_mut().for_each(|node| node.secrets = Some([].into())));
     let form = format!("{FORM}?nodes=switch&agent=fence_plug");
     stage.browser.wait_for(&form, "selected>fence_plug").await;
     let login = [("nodes", "switch"), ("agent", "fence_plug"), ("a-pin", "sesame")];

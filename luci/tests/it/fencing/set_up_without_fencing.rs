@@ -15,7 +15,6 @@ const WITHOUT: (&str, &str) = ("a-ip-require-fencing", "0");
 async fn pair(routed: &[&str]) -> Stage {
     let stage = stage(Fake::new(), &["node1", "node2"]).await;
     stage.fake.change(|world| {
-        world.nodes.values_mut().for_each(|node| node.secrets = Some([].into()));
         for node in routed {
             world.servers.insert((*node).into(), |facts| facts.gateway = Some([10, 0, 0, 254].into()));
         }

@@ -32,12 +32,7 @@ pub(crate) async fn cluster() -> Stage {
 
 pub(crate) async fn cluster_with(agent: &str) -> Stage {
     let fake = Fake::new();
-    fake.change(|world| {
-        world.fence_agents.insert(agent.into(), METADATA.replace("fence_test", agent));
-        for name in ["node1", "node2"] {
-            world.nodes.entry(name.into()).or_default().secrets = Some(BTreeMap::new());
-        }
-    });
+    fake.change(|world| world.fence_agents.insert(agent.into(), METADATA.replace("fence_test", agent)));
     let mut stage = stage(fake, &["node1", "node2"]).await;
     let metrics = stage.browser.get("/metrics").await.body;
     assert!(metrics.contains("ha_check_problems{cluster=\"alpha\",check=\"disk\"} NaN"), "{metrics}");
@@ -106,7 +101,7 @@ async fn every_fault_is_found_and_told_once_and_so_is_its_end() {
         node.fault = Some(wear_out);
         node.corosync_version = Some("3.1.8".into());
         let secrets = node.secrets.clone();
-        world.nodes.values_mut().for_each(|node| node.secrets = Some(BTreeMap::new()));
+        world.nodes.values_mut().for_each(|node| node.secrets.clear());
         secrets
     });
     let worn = check(&mut stage).await;

@@ -13,7 +13,6 @@ const API: &str = "/api/v1/clusters/alpha/services/service:web/client-checks";
 
 async fn with_service() -> Stage {
     let mut stage = stage(Fake::new(), &["node1", "node2"]).await;
-    stage.fake.change(|world| world.nodes.values_mut().for_each(|node| node.secrets = Some(Default::default())));
     stage.add_service("web").await;
     stage
 }

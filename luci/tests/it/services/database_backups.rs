@@ -66,7 +66,7 @@ async fn one_form_sets_up_a_bucket_and_its_key_stays_on_the_nodes() {
             &[&bucket[..], &[("replace_archive_command", "on"), ("a-passphrase", "canary phrase")]].concat(),
         )
         .await;
-    let secrets = stage.fake.change(|world| world.nodes["node2"].secrets.clone().expect("secrets"));
+    let secrets = stage.fake.change(|world| world.nodes["node2"].secrets.clone());
     assert!(secrets.values().any(|value| value == "canary"), "{done}");
     assert!(secrets.iter().any(|(name, value)| name.contains("cipher") && value == "canary phrase"));
     let repo = &stage.luci.app.repo;

@@ -1,7 +1,5 @@
 //! Replicated databases against simulated nodes: the form, the page of the service, its requests, and the API.
 
-use std::collections::BTreeMap;
-
 use axum::http::StatusCode;
 use backend::repo::accounts::users::Role;
 use backend::tasks::deliver::problems::{HOLD_MS, Reporter};
@@ -21,11 +19,6 @@ const ENTRIES: [(&str, &str); 5] =
 
 pub(crate) async fn cluster() -> Stage {
     let (fake, names) = (Fake::new(), ["node1", "node2", "node3"]);
-    fake.change(|world| {
-        for name in names {
-            world.nodes.entry(name.into()).or_default().secrets = Some(BTreeMap::new());
-        }
-    });
     stage(fake, &names).await
 }
 
@@ -85,7 +78,7 @@ async fn other_data_is_set_aside_only_after_its_node_is_typed_and_passwords_stay
         "{done}"
     );
     assert_eq!(stage.fake.change(|world| world.databases.set_aside.clone()), ["node2"]);
-    let secrets = |node: &str| stage.fake.change(|world| world.nodes[node].secrets.clone().expect("secrets"));
+    let secrets = |node: &str| stage.fake.change(|world| world.nodes[node].secrets.clone());
     let (first, second, conf) = (secrets("node1"), secrets("node2"), stage.conf("node1"));
     assert!(first.len() == 2 && first == second && conf.contains("clients=\"10.0.0.0/24\""), "{conf}");
     let stored = format!("{conf}{done}{:?}", stage.luci.app.repo.recent_tasks(9).await.unwrap());

@@ -78,7 +78,7 @@ async fn redis_is_corrected_after_the_review_and_ends_with_an_answer() {
     assert_eq!(steps[2].0, "node2");
 
     let secret = steps[0].1.setup.account.clone().expect("account").secret;
-    let password = stage.fake.change(|world| world.nodes["node1"].secrets.as_ref().expect("secrets")[&secret].clone());
+    let password = stage.fake.change(|world| world.nodes["node1"].secrets[&secret].clone());
     let conf = stage.conf("node1");
     for part in ["mountpoint=\"/var/lib/redis\"", "unit=\"redis.service\"", &format!("password=\"secret:{secret}\"")] {
         assert!(conf.contains(part), "{part}: {conf}");

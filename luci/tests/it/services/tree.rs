@@ -38,7 +38,6 @@ async fn with_service() -> Stage {
         );
     });
     let mut stage = stage(fake, &["node1", "node2"]).await;
-    stage.fake.change(|world| world.nodes.values_mut().for_each(|node| node.secrets = Some(BTreeMap::new())));
     stage.add_service("web").await;
     stage
 }
@@ -115,7 +114,7 @@ async fn an_agent_that_nobody_has_seen_is_offered_filled_in_and_applied() {
     }
     assert!(!conf.contains("4711-0815") && !conf.contains("geheim"), "{conf}");
     // The secrets are stored on the nodes; the form shows only that they are set.
-    let kept = stage.fake.change(|world| world.nodes["node1"].secrets.clone().expect("secrets"));
+    let kept = stage.fake.change(|world| world.nodes["node1"].secrets.clone());
     assert!(kept.values().any(|value| value == "4711-0815"), "{:?}", kept.keys());
     let form = stage.browser.get(&format!("{SERVICE}/resources/0")).await;
     assert!(between(&form.body, "id=\"a-token\"", ">").contains("placeholder=\"unchanged\""));

@@ -1,8 +1,6 @@
 //! Tasks of every kind, as 0.3.0 stores them, continue from halfway. The earlier releases store their kinds in the same
 //! way.
 
-use std::collections::BTreeMap;
-
 use backend::ids::NodeRow;
 use backend::repo::tasks::{StepState, Task, TaskKind, TaskState};
 use serde::Deserialize;
@@ -30,11 +28,7 @@ async fn three() -> Stage {
 }
 
 async fn two() -> Stage {
-    let (fake, names) = (Fake::new(), ["node1", "node2"]);
-    for name in names {
-        fake.change(|world| world.nodes.entry(name.into()).or_default().secrets = Some(BTreeMap::new()));
-    }
-    stage(fake, &names).await
+    stage(Fake::new(), &["node1", "node2"]).await
 }
 
 impl Stage {

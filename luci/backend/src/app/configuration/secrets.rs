@@ -25,8 +25,6 @@ pub(crate) struct ExtractedSecrets {
     pub(crate) text: String,
     /// Attribute, value and replacement reference.
     pub(crate) replaced: Vec<(String, String, String)>,
-    /// Why secrets were not extracted: ricci on a node is too old to store them.
-    older: Option<RicciError>,
 }
 
 /// Attributes that the agents' metadata declares as secrets although their names do not suggest it.
@@ -130,25 +128,20 @@ impl App {
             let name = format!("{}.{:08x}", sealed::stem(document, &found), uuid::Uuid::new_v4().as_fields().0);
             named.push((found, name));
         }
-        let older = if named.is_empty() { None } else { self.store_secrets(cluster, &named).await? };
-        if named.is_empty() || older.is_some() {
-            return Ok(ExtractedSecrets { text: text.to_owned(), older, ..ExtractedSecrets::default() });
+        if named.is_empty() {
+            return Ok(ExtractedSecrets { text: text.to_owned(), ..ExtractedSecrets::default() });
         }
+        self.store_secrets(cluster, &named).await?;
         let mut replaced = Vec::new();
         for (found, name) in named {
             sealed::replace(document, &found, &name);
             replaced.push((found.attribute, found.value, sealed::reference(&name)));
         }
-        Ok(ExtractedSecrets { text: document.print(), replaced, older: None })
+        Ok(ExtractedSecrets { text: document.print(), replaced })
     }
 
-    /// Stores secrets on all responding nodes. `Some` if ricci on a node is too old: the secrets then stay in
-    /// cluster.conf, because rgmanager on that node would use the reference as the password.
-    async fn store_secrets(
-        &self,
-        cluster: &Cluster,
-        named: &[(SecretLocation, String)],
-    ) -> Result<Option<RicciError>, AppError> {
+    /// Stores secrets on all responding nodes.
+    async fn store_secrets(&self, cluster: &Cluster, named: &[(SecretLocation, String)]) -> Result<(), AppError> {
         let mut stored = 0_usize;
         let mut silent: Option<RicciError> = None;
         for ricci in self.members(cluster.id).await? {
@@ -160,16 +153,12 @@ impl App {
             };
             match result.await {
                 Ok(()) => stored += 1,
-                Err(error @ RicciError::Older { .. }) => {
-                    tracing::warn!(error = model::chain(&error), "secrets stay in the configuration");
-                    return Ok(Some(error));
-                }
                 Err(error) if error.is_about_the_node() => silent = Some(error),
                 Err(error) => return Err(error.into()),
             }
         }
         match (stored, silent) {
-            (1.., _) => Ok(None),
+            (1.., _) => Ok(()),
             (0, Some(error)) => Err(error.into()),
             (0, None) => Err(AppError::Unreachable(
                 sentence!(
@@ -190,9 +179,6 @@ impl App {
         }
         let current = self.current_conf(cluster).await?;
         let sealed = self.sealed_whole(cluster, &current.stored).await?;
-        if let Some(older) = sealed.older {
-            return Err(older.into());
-        }
         let message = match sealed.replaced.len() {
             0 => return Err(AppError::Conflict("cluster.conf contains no plain-text passwords".into())),
             1 => sentence!("1 secret moved out of the configuration"),

@@ -102,8 +102,6 @@ impl App {
                 Err(error) if error.problem().is_some_and(|problem| problem.code == ProblemCode::NotFound) => {
                     answered = true;
                 }
-                // This node has no key.
-                Err(RicciError::Older { .. }) => answered = true,
                 Err(error) => silent = Some(error),
             }
         }
