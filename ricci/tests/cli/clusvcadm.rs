@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::fake::{CommandOutput, FakeResponse, FakeRgmanager, run, three_nodes, with_victim};
 use model::control_socket::{Reply, SocketRequest};
-use model::ids::{NodeName, ResourceName, ServiceName, Time};
+use model::ids::{NodeName, ServiceName};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::status::{Answer, ClusterStatus, Command, Outcome, Refusal, Request, StreamItem, StreamPosition};
 
@@ -136,31 +136,6 @@ fn every_result_has_its_text_and_exit_code() {
         assert_eq!((ran.code, ran.out.as_str()), (exit, line.as_str()));
         assert!(ran.err.starts_with("this is why\n"), "{}", ran.err);
     }
-}
-
-#[test]
-fn failed_start_is_explained_with_the_last_failure_of_the_service() {
-    let mut status = three_nodes();
-    let failed = status.services.iter_mut().find(|service| service.name == web()).unwrap();
-    failed.failure = Some(model::status::Failure {
-        at: Time(0),
-        node: node("node2"),
-        resource: ResourceName("script:app".into()),
-        operation: "start".into(),
-        code: Some(5),
-        output: "checking\n/etc/init.d/app is not installed on this node\n".into(),
-    });
-    let rgmanager = FakeRgmanager::start(move |ask| match ask {
-        SocketRequest::Status => status_reply(&status),
-        SocketRequest::Request { .. } => FakeResponse::Reply(Reply::Answer { answer: Answer::Accepted }),
-        SocketRequest::Await { .. } => outcome(ResultCode::Failure, None, ""),
-        other => panic!("{other:?}"),
-    });
-    let ran = rgmanager.run("clusvcadm", &["-e", "web"]);
-    assert_eq!((ran.code, ran.out.as_str()), (255, "Local machine trying to enable service:web...Failure\n"));
-    let why = "start on script \"app\" returned 5 (program not installed) on node2: /etc/init.d/app is not installed on \
-        this node\n";
-    assert_eq!(ran.err, why);
 }
 
 #[test]

@@ -15,8 +15,8 @@ use std::sync::{Arc, Mutex};
 
 use management::health::{Health, Observation, Records, Ricci, TaskActivity, UnreachableCause, health};
 use management::wire::api::NodeReport;
-use model::ids::{ConfVersion, NodeName};
-use model::status::{ClusterStatus, NodeStatus};
+use model::ids::NodeName;
+use model::status::ClusterStatus;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -151,17 +151,6 @@ impl Snapshot {
         let node = self.live().and_then(|status| status.node(name)).filter(|node| !node.online);
         let fenced = node.and_then(|node| node.last_fenced.as_ref());
         fenced.is_some_and(|fenced| seen.report_at < Some(clock::ms(fenced.at)))
-    }
-
-    /// The configuration version on a node. Members of earlier releases keep reporting the version with which a node
-    /// joined, although it then received the current one; its ricci reads the file.
-    pub fn conf_version_of(&self, node: &NodeStatus) -> Option<ConfVersion> {
-        let active = self.status.as_ref().and_then(|status| status.conf.as_ref());
-        let on_disk = self.nodes.get(&node.name).and_then(|seen| seen.report.as_ref()?.conf.as_ref());
-        match (active, on_disk) {
-            (Some(active), Some(on_disk)) if active.digest == on_disk.digest => Some(active.version),
-            _ => node.conf_version,
-        }
     }
 
     /// The status, if a member is currently reporting it.

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::fake::{Fake, FakeNode, PASSWORD, World};
+use crate::fake::{Fake, PASSWORD, World};
 use crate::support::console::{Browser, PATIENCE, TestApp};
 use crate::support::scene;
 use crate::support::window::{Viewport, Window};

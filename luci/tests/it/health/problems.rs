@@ -188,37 +188,6 @@ async fn outage_keeps_its_duration_when_the_token_changes() {
 }
 
 #[test]
-fn node_that_received_the_configuration_when_it_joined_counts_as_having_it() {
-    let status = serde_json::json!({
-        "cluster": "alpha", "at": 0, "local": 1, "phase": "member", "locked": false, "waits_for_fencing_of": [],
-        "quorum": { "quorate": true }, "conf": { "version": 8, "digest": "new" }, "services": [],
-        "nodes": [{ "id": 3, "name": "node3", "configured": true, "local": false, "online": true, "member": "member",
-                    "conf_version": 7 }],
-    });
-    let status: ClusterStatus = serde_json::from_value(status).expect("a status");
-    for (digest, expected) in [("new", 8), ("old", 7)] {
-        let daemon = serde_json::json!({ "installed": true, "running": true, "enabled_at_boot": true });
-        let report = serde_json::json!({
-            "hostname": "node3", "boot_id": "b", "ricci_version": "", "uptime_s": 0, "has_corosync_key": true,
-            "corosync": daemon, "rgmanager": daemon, "conf": { "cluster": "alpha", "version": 0, "digest": digest },
-        });
-        let seen = NodeObservation {
-            report: Some(serde_json::from_value(report).expect("a report")),
-            ..NodeObservation::default()
-        };
-        let snapshot = Snapshot {
-            status: Some(status.clone().into()),
-            status_at: None,
-            link: StreamState::Live { from: "node1".into() },
-            nodes: std::sync::Arc::new([("node3".into(), seen)].into()),
-            records: std::sync::Arc::default(),
-            revision: 0,
-        };
-        assert_eq!(snapshot.conf_version_of(&status.nodes[0]).map(|version| version.0), Some(expected));
-    }
-}
-
-#[test]
 fn node_is_booting_only_for_a_minute_and_if_it_joins_by_itself() {
     let status = json!({
         "cluster": "alpha", "at": 0, "local": 1, "phase": "member", "locked": false, "waits_for_fencing_of": [],

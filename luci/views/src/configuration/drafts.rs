@@ -91,7 +91,7 @@ impl RolloutPanel {
             let on_disk = seen.report.as_ref().and_then(|report| report.conf.as_ref()).map(|conf| conf.version);
             let member = live.and_then(|status| status.node(name));
             let in_force = match member {
-                Some(node) if node.member == Membership::Member => reached(snapshot.conf_version_of(node), version),
+                Some(node) if node.member == Membership::Member => reached(node.conf_version, version),
                 Some(_) => NOT_RUNNING,
                 None if live.is_some() => NOT_RUNNING,
                 None => badge::UNKNOWN,

@@ -157,7 +157,7 @@ fn facts(snapshot: &Snapshot) -> Option<(Text, Text)> {
     let Some(conf) = &status.conf else { return Some((votes.into(), "no active configuration".into())) };
     let nodes = || status.nodes.iter().filter(|node| node.configured);
     let members = nodes().filter(|node| node.member == Membership::Member);
-    let same = members.filter(|node| snapshot.conf_version_of(node) == Some(conf.version)).count();
+    let same = members.filter(|node| node.conf_version == Some(conf.version)).count();
     let spread = sentence!(
         "version {version} active on {same} of {nodes} nodes",
         version = conf.version,

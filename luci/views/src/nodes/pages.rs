@@ -70,9 +70,7 @@ pub(crate) fn line(name: NodeName, row: Option<&Node>, snapshot: &Snapshot, conf
         ricci,
         ricci_note,
         address: row.map_or_else(|| "not managed by luci".into(), |row| format!("{}:{}", row.host, row.port)),
-        conf_version: status
-            .and_then(|node| snapshot.conf_version_of(node))
-            .map_or_else(|| "–".into(), |v| v.to_string()),
+        conf_version: status.and_then(|node| node.conf_version).map_or_else(|| "–".into(), |v| v.to_string()),
         services: services_on(snapshot, &name),
         paired: row.is_some_and(|row| row.paired_at.is_some()),
         can_join: running != Some(true) && member != Some(Membership::Member),

@@ -138,10 +138,7 @@ fn run(job: &Job) -> Result<u8, RequestError> {
     if let Some(progress) = progress {
         progress.end();
     }
-    let mut answer = answer?;
-    if let Some(finished) = &mut answer.finished {
-        add_last_failure(finished, &job.service);
-    }
+    let answer = answer?;
     if job.output == Output::Json {
         print_json(&request, &answer)?;
     }
@@ -256,18 +253,6 @@ fn find_member(status: &ClusterStatus, name: &str) -> Result<NodeName, RequestEr
     Err(RequestError(format!(
         "'{name}' not in membership list\n{second}\nNothing was changed. Use the full name of the member."
     )))
-}
-
-/// rgmanager of earlier releases reports a failed start without a reason; the status of the service has it.
-fn add_last_failure(finished: &mut RequestResult, service: &ServiceName) {
-    if finished.code != ResultCode::Failure || !finished.explanation.is_empty() {
-        return;
-    }
-    let status = connect().ok().and_then(|mut client| ask_status(&mut client).ok());
-    let failure = status.as_ref().and_then(|status| status.service(service)?.failure.as_ref());
-    if let Some(failure) = failure {
-        finished.explanation = failure.with_node().text();
-    }
 }
 
 /// Prints the explanation of a failure on stderr. A request can succeed on another node after a failure.

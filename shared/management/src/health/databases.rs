@@ -40,7 +40,7 @@ fn is_away(status: &ClusterStatus, node: &NodeName) -> bool {
     status.node(node).is_some_and(|it| it.member != Membership::Member || it.standby)
 }
 
-/// The database has served, and no copy is left. While a member runs an older release, it cannot start empty.
+/// The database has served, and no copy is left.
 fn advise_without_data(service: &ServiceStatus, database: &DatabaseStatus, problems: &mut [Problem]) {
     let has_no_data = matches!(database.waits_for, Some(DatabaseReason::MissingCopies { has_no_data: false, .. }))
         && database.copies.iter().all(|copy| copy.role == CopyRole::Empty);
