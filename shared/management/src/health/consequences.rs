@@ -47,7 +47,7 @@ pub(super) fn of_hazard(CheckResult { code, node, .. }: &CheckResult) -> Sentenc
         CheckCode::NotEnabled => sentence!("{node} cannot take over services after a reboot", node),
         CheckCode::MtuDiffers | CheckCode::LargePacketsLost => sentence!("The network can stall the cluster"),
         CheckCode::NoHeartbeats | CheckCode::SlowFenceDevice => sentence!("A failover takes longer than necessary"),
-        CheckCode::ShortToken => sentence!("A healthy node can lose its power"),
+        CheckCode::ShortToken => sentence!("The cluster may power off a healthy node"),
         CheckCode::UnsafeFencing => sentence!("The services of {node} can run twice after a failover", node),
         CheckCode::RemovesAddresses => sentence!("Clients may not reach services on {node}", node),
         _ => sentence!("A failover can fail on {node}", node),

@@ -110,7 +110,7 @@ fn storage_only(conf: &Conf, node: &Node, method: &FenceMethod) -> Option<Unsafe
     }
     let has_address = |it: &&Service| is_allowed(conf, it, node.id) && !floating_addresses(it).is_empty();
     let service = conf.services_that_wait_for_fencing().find(has_address)?;
-    let advice = sentence!("Add a device that switches the power to this fence method.").with_command(
+    let advice = sentence!("Add a power switch or a BMC to this fence method.").with_command(
         sentence!("To accept that two nodes can hold the address, run:"),
         format!("ccs --expset fence_daemon {ALLOW_STORAGE_FENCING}=1"),
     );
