@@ -135,7 +135,7 @@ impl CopyContext<'_> {
         let name = self.service.name.bare();
         let node = &self.copy.node;
         let UnusedFile { path, arguments } = self.copy.figures.unused_file.as_deref()?;
-        let command = if self.database.kind == DatabaseKind::Postgresql { "setaccess" } else { "setparameter" };
+        let command = if path.ends_with("/pg_hba.conf") { "setaccess" } else { "setparameter" };
         let words = Vec::from_iter(arguments.iter().map(|it| quoted(it))).join(" ");
         let summary = sentence!("{path} on {node} has changes that have no effect on {name}", path, node, name);
         let advice = sentence!("Undo the changes in that file, or apply them to all database instances.")

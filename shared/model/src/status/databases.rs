@@ -225,7 +225,7 @@ pub struct CopyFigures {
 #[schemars(inline)]
 pub struct UnusedFile {
     pub path: String,
-    /// What puts them into effect: all access rules for PostgreSQL, and further settings as `name=value` for Redis.
+    /// What puts them into effect: all access rules for pg_hba.conf, and otherwise further settings as `name=value`.
     pub arguments: Vec<String>,
 }
 

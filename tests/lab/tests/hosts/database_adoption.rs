@@ -56,7 +56,7 @@ fn remove(db: &DatabaseCluster, unit: &str) -> Result<()> {
 }
 
 #[test]
-fn postgresql_reports_edits_of_its_former_rules_and_leaves_no_second_server() -> Result<()> {
+fn postgresql_reports_edits_of_its_former_files_and_leaves_no_second_server() -> Result<()> {
     let db = boot(POSTGRESQL, "postgresql")?;
     let (file, unit) = ("/etc/postgresql/*/main/pg_hba.conf", "postgresql@$(ls /etc/postgresql)-main");
     db.sh(1, &format!("echo 'host all ann,bob 10.78.0.0/24 scram-sha-256' >> $(ls {file})"))?;
@@ -75,6 +75,14 @@ fn postgresql_reports_edits_of_its_former_rules_and_leaves_no_second_server() ->
     let is_withdrawn = || (!logs_in("ann", "node1") && !logs_in("bob", "node1-mgmt")).then_some(());
     db.explained(wait_for("the rules", db.limit, is_withdrawn))?;
     ensure!(logs_in("bob", "node1"), "a client of the database's network is locked out");
+
+    db.sh(1, "pg_conftool set work_mem 48MB")?;
+    follow_advice(&db, "postgresql.conf on node1 has changes that have no effect")?;
+    db.sh(2, "echo 'lock_timeout = 7s' > $(ls -d /etc/postgresql/*/main)/conf.d/site.conf")?;
+    follow_advice(&db, "site.conf on node2 has changes that have no effect")?;
+    for host in [1, 2] {
+        db.wait_answer(host, "show work_mem; show lock_timeout;", "48MB\n7s")?;
+    }
     remove(&db, unit)
 }
 

@@ -19,6 +19,14 @@ use crate::databases::unit::{self, Account, COMMAND_WAIT};
 /// In the data folder: the configuration that Debian keeps in /etc, where no copy would get it.
 const INHERITED: &str = "rgmanager.config";
 
+/// postgresql.conf in this folder, and the files that Debian's includes, in the order in which the server reads them.
+pub(super) fn setting_files(folder: &Path) -> Vec<PathBuf> {
+    let mut included = entries(&folder.join("conf.d"));
+    included.retain(|path| path.extension().is_some_and(|it| it == "conf"));
+    included.sort();
+    [vec![folder.join("postgresql.conf")], included].concat()
+}
+
 /// A standby refuses to start if one of these is lower than on the primary that wrote its log. The second name is
 /// that of `pg_controldata`.
 const AT_LEAST: [(&str, &str); 5] = [
@@ -210,6 +218,11 @@ impl Files {
         self.account.read(&self.inherited().join(name)).unwrap_or_default()
     }
 
+    /// The settings of that configuration.
+    pub(super) fn earlier_settings(&self) -> String {
+        Vec::from_iter(setting_files(&self.inherited()).iter().filter_map(|path| self.account.read(path))).join("\n")
+    }
+
     /// The text of settings.conf, and the settings that it leaves out, each with the cause. One invalid setting would
     /// make the server ignore every reload, including a change of its role.
     pub(super) async fn valid_settings(&self, ctx: &Context) -> DriverResult<(String, Vec<(String, String)>)> {
@@ -220,13 +233,7 @@ impl Files {
             self.generate("server.crt", &certificate)?;
         }
         let folder = self.inherited();
-        let mut earlier = self.earlier("postgresql.conf");
-        earlier.extend(
-            entries(&folder.join("conf.d"))
-                .iter()
-                .filter_map(|path| self.account.read(path))
-                .map(|it| format!("\n{it}")),
-        );
+        let earlier = self.earlier_settings();
         let inherited = (folder.as_path(), earlier.as_str());
         let kept_mb = folder::room(&self.layout.data.join("pg_wal")).map_or(1024, folder::kept_mb);
         let sources = Sources { job: &ctx.job, data: &self.layout.data, run: &self.run, inherited, kept_mb };

@@ -19,7 +19,7 @@ mod shutdown;
 mod slots;
 mod source;
 mod trial;
-mod unused_rules;
+mod unused_files;
 mod writers;
 
 use std::collections::BTreeMap;
@@ -720,7 +720,7 @@ impl Server for Postgresql {
         Box::pin(self.tend_slots(ctx, &files)).await;
         self.note_password(&ctx.job.database, &files).await;
         ctx.reporter.note(|figures| figures.local_settings = files.local_settings());
-        ctx.reporter.note(|figures| figures.unused_file = files.unused_rules(&ctx.job).map(Box::new));
+        ctx.reporter.note(|figures| figures.unused_file = files.unused_file(&ctx.job).map(Box::new));
         if self.survey.as_ref().is_none_or(JoinHandle::is_finished) {
             self.survey =
                 Some(tokio::spawn(requirements::survey(files.clone(), ctx.job.database.port, ctx.reporter.clone())));
