@@ -85,7 +85,11 @@ impl Review {
         }
         let machines = Machines::of(&machines);
         let unsafe_methods = unsafe_fencing::check_new(&conf, (&document, &planned), &machines.known);
-        refuse(unsafe_methods.iter().map(|it| format!("{}; {CONSENT}", it.text)).collect())?;
+        let refusal = |it: &model::conf::Finding| match it.rule == unsafe_fencing::WATCHDOG_IN_GUEST {
+            true => format!("{}; {CONSENT}", it.text),
+            false => format!("{}; {}", it.text, it.hint),
+        };
+        refuse(unsafe_methods.iter().map(refusal).collect())?;
         let mut warning = None;
         if !wanted.devices.is_empty() {
             let guests = Guests::list(&nodes.host, &wanted.devices);

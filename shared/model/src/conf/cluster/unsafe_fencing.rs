@@ -17,6 +17,8 @@ use crate::sentence::Sentence;
 
 /// Attribute of `<fence_daemon>`: `1` accepts that a fenced node keeps its floating IP addresses.
 pub const ALLOW_STORAGE_FENCING: &str = "allow_storage_fencing";
+/// The rule for a virtual machine that relies on its watchdog alone.
+pub const WATCHDOG_IN_GUEST: &str = "watchdog-in-guest";
 const MISSING_AS_OFF: &str = "missing_as_off";
 /// It only decides whether the other devices of its method run.
 const HEURISTIC: &str = "fence_heuristics_ping";
@@ -164,7 +166,7 @@ fn pausing_watchdog(node: &Node) -> Option<UnsafeFencing> {
     );
     Some(UnsafeFencing {
         node: node.name.clone(),
-        rule: "watchdog-in-guest",
+        rule: WATCHDOG_IN_GUEST,
         device: device.device.clone(),
         cause: sentence!("{node} is a virtual machine, and its watchdog stops while it is paused", node = node.name),
         hint: advice.clone(),
