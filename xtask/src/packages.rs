@@ -70,6 +70,7 @@ const HOSTS: &[&str] = &[
     // modprobe, which the file system agent requires.
     "kmod",
     "e2fsprogs",
+    "xfsprogs",
     "apache2",
     "psmisc",
     "rsync",

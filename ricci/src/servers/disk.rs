@@ -31,6 +31,7 @@ pub(super) async fn data(directory: &Path, mountpoint: &Path, user_id: Option<u3
     let mountpoint = text(&resolved(mountpoint));
     // A directory that is too large to measure in time counts as the largest.
     let bytes = match query("du", &["-sxb", "--", &directory]).await {
+        _ if is_unused(Path::new(&directory)) => 0,
         Ok(ended) => ended.stdout.split('\t').next().and_then(|bytes| bytes.parse().ok()).unwrap_or(0),
         Err(_) => u64::from(u32::MAX) << 20,
     };
@@ -60,8 +61,24 @@ pub(super) async fn inspect(device: &str) -> Result<Option<SharedDisk>, ApiError
         let tag = |name: &str| tags.stdout.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned);
         disk.content = Some(tag("TYPE=").or(tag("PTTYPE=")).unwrap_or_else(|| "?".into()));
         disk.uuid = tag("UUID=");
+        disk.has_files = has_files(&device, disk.content.as_deref() == Some("xfs")).await;
     }
     Ok(Some(disk))
+}
+
+/// Lists the root directory without a mount, which would write to the disk.
+async fn has_files(device: &str, is_xfs: bool) -> bool {
+    let listed = match is_xfs {
+        true => query("xfs_db", &["-r", "-c", "ls /", device]).await,
+        false => query("debugfs", &["-c", "-R", "ls -p /", device]).await,
+    };
+    let listed = listed.map(|ended| ended.stdout).unwrap_or_default();
+    let names = listed.lines().filter_map(|line| match is_xfs {
+        true => line.split_whitespace().nth(5),
+        false => line.split('/').nth(5),
+    });
+    let names = Vec::from_iter(names);
+    names.is_empty() || names.iter().any(|name| !["", ".", "..", "lost+found", INCOMPLETE].contains(name))
 }
 
 /// Whether a directory has no files of a server.
@@ -155,6 +172,20 @@ mod tests {
 
     fn names(folder: &Path) -> Vec<String> {
         entries(folder).iter().map(|entry| text(entry.strip_prefix(folder).unwrap())).collect()
+    }
+
+    #[tokio::test]
+    async fn files_on_a_disk_are_found_without_a_mount() {
+        let folder = tempfile::tempdir().unwrap();
+        let script = "cd $0 && PATH=$PATH:/usr/sbin && mkdir root && touch root/table && \
+            printf 'x\\n0 0\\nd--755 0 0\\ntable ---644 0 0 root/table\\n$\\n' >list && truncate -s 310M xfs-0 xfs-1 && \
+            mkfs.ext4 -q ext4-0 4M && mkfs.ext4 -qd root ext4-1 4M && mkfs.xfs -q xfs-0 && mkfs.xfs -qp list xfs-1";
+        run("sh", &["-c", script, &text(folder.path())]).await.unwrap();
+        for name in ["ext4-0", "ext4-1", "xfs-0", "xfs-1"] {
+            let found = has_files(&text(&folder.path().join(name)), name.starts_with("xfs")).await;
+            assert_eq!(found, name.ends_with('1'), "{name}");
+        }
+        assert!(has_files(&text(&folder.path().join("list")), false).await, "what cannot be listed may have files");
     }
 
     #[tokio::test]

@@ -50,6 +50,27 @@ fn settings(facts: &mut ServerFacts) -> &mut Settings {
 }
 
 #[tokio::test]
+async fn review_names_each_loss_that_needs_consent() {
+    let stage = cluster().await;
+    let mut script = crate::api::Script::new(&stage.luci, Role::Administrator).await;
+    let mut losses = async |device: &str| {
+        let wanted = json!({ "template": "mariadb", "name": "db", "address": "10.0.0.6", "device": device });
+        let (_, review) = script.ask("POST", "/api/v1/clusters/alpha/template-review", wanted).await;
+        let findings = review["findings"].as_array().expect("findings");
+        Vec::from_iter(findings.iter().filter_map(|finding| finding["loss"].as_str().map(str::to_owned)))
+    };
+    assert_eq!(losses("LABEL=db").await, [""; 0]);
+    assert_eq!(losses("/dev/sdb").await, ["wrong-disk"]);
+    stage.change_server("node1", |facts| facts.disk.iter_mut().for_each(|disk| disk.has_files = true));
+    assert_eq!(losses("LABEL=db").await, ["hidden-files"]);
+    stage.change_server("node1", |facts| {
+        facts.disk.iter_mut().for_each(|disk| disk.has_files = true);
+        settings(facts).data.iter_mut().for_each(|data| data.bytes = 0);
+    });
+    assert_eq!(losses("LABEL=db").await, [""; 0]);
+}
+
+#[tokio::test]
 async fn redis_is_corrected_after_the_review_and_ends_with_an_answer() {
     let mut stage = cluster().await;
     stage.change_server("node2", |facts| {

@@ -252,6 +252,9 @@ pub struct SharedDisk {
     /// The type of its file system or partition table; `None` if it is blank.
     pub content: Option<String>,
     pub uuid: Option<String>,
+    /// Its file system has files, or cannot be listed. Release 0.6.0 does not report this.
+    #[serde(default)]
+    pub has_files: bool,
     /// Its mount points, and the devices that are built on it.
     pub users: Vec<String>,
 }

@@ -76,6 +76,7 @@ pub(super) fn of_nodes(wanted: &ServiceFromTemplate, found: &ResolvedValues, rep
     if let Some(device) = wanted.shared_device() {
         findings.extend(disk(device, &found.mountpoint, &hosts));
         findings.extend(disk_in_use(device, reports));
+        findings.extend(covered_data(device, &found.mountpoint, &hosts));
     }
     findings
 }
@@ -412,6 +413,19 @@ fn disk(device: &str, mountpoint: &str, hosts: &[RespondingNode<'_>]) -> Vec<Fin
         ));
     }
     findings
+}
+
+/// A disk that has files is never filled, so the server would serve those, which may be an old copy.
+fn covered_data(device: &str, mountpoint: &str, hosts: &[RespondingNode<'_>]) -> Option<Finding> {
+    let nodes = those(hosts, |facts| {
+        facts.disk.as_ref().is_some_and(|disk| disk.has_files)
+            && facts.data_at(mountpoint).is_some_and(|it| it.bytes > 0)
+    })?;
+    Some(loss(
+        Loss::HiddenFiles,
+        sentence!("The files on {device} would hide the data in {mountpoint} on {nodes}", device, mountpoint, nodes),
+        sentence!("To keep using that data, enter an empty disk."),
+    ))
 }
 
 /// After one node has created the file system, all nodes of the service must read it.
