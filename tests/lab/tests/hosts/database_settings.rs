@@ -46,8 +46,13 @@ fn restart_for(db: &DatabaseCluster, settings: &str) -> Result<()> {
 #[test]
 fn postgresql_takes_back_settings_with_which_it_cannot_run() -> Result<()> {
     let db = boot(POSTGRESQL)?;
-    restart_for(&db, "shared_buffers=40MB")?;
+    restart_for(&db, "shared_buffers=40MB wal_level=logical")?;
+    db.local(db.healthy()?, "select pg_create_logical_replication_slot('feed', 'test_decoding');")?;
     let writer = db.writer()?;
+    // A replica starts with each of these. The first two do not fit the slots of the primary.
+    for fatal in ["wal_level=replica", "max_replication_slots=1", "listen_addresses=10.77.0.1"] {
+        take_back(&db, fatal, "")?;
+    }
     // In turn: the replica does not start, only a primary would not, no client could log in, and a typing error.
     take_back(&db, "shared_buffers=8000GB", "work_mem=7MB")?;
     for fatal in ["max_connections=2", "session_preload_libraries=missing", "work_mem=7XB"] {

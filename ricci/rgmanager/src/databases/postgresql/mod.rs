@@ -647,7 +647,9 @@ impl Server for Postgresql {
     }
 
     async fn try_settings(&mut self, ctx: &Context, replaced: &[String]) -> DriverResult<()> {
-        self.files(&ctx.job.database).await?.try_settings(ctx, replaced).await
+        let files = self.files(&ctx.job.database).await?;
+        let settings = files.try_settings(ctx, replaced).await?;
+        self.require_room_for_slots(&files, &settings).await
     }
 
     async fn freeze(&mut self, ctx: &Context) -> DriverResult<Position> {

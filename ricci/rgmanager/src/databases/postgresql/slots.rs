@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use engine::database::{Job, Role};
 use model::ids::NodeName;
 use model::status::{ReplicationSlot, ReplicationSlots, SlotKind};
+use node::databases::postgresql::last_setting;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 use tokio::time::timeout;
 
@@ -25,6 +26,8 @@ const CONFIG: &str = "slots.conf";
 const RECORD: &str = "rgmanager.slots";
 /// The first version with failover slots.
 const SYNCHRONIZES_FROM: u32 = 17;
+/// The first version whose logical slots also work with `wal_level=replica`.
+const DECODES_FROM: u32 = 19;
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Between two attempts to help the synchronization along.
 const PROMPT_EVERY: Duration = Duration::from_secs(5);
@@ -208,6 +211,18 @@ impl Postgresql {
 
     async fn local_slots(&mut self, files: &Files) -> DriverResult<Vec<LocalSlot>> {
         Ok(self.query_within(files, SLOTS, ANSWER_WAIT).await?.iter().map(LocalSlot::read).collect())
+    }
+
+    /// A server does not start with settings that its slots do not fit. A replica with fewer slots would not show that.
+    pub(super) async fn require_room_for_slots(&mut self, files: &Files, settings: &str) -> DriverResult<()> {
+        let slots = self.local_slots(files).await.unwrap_or_default();
+        let most = last_setting(settings, "max_replication_slots").and_then(|most| most.parse::<usize>().ok());
+        if most.is_some_and(|most| most < slots.len()) {
+            return Err(format!("the server has {} replication slots, more than max_replication_slots", slots.len()));
+        }
+        let is_lower = last_setting(settings, "wal_level").is_some_and(|level| !level.eq_ignore_ascii_case("logical"));
+        let logical = slots.iter().find(|slot| slot.is_logical && is_lower && files.layout.version < DECODES_FROM);
+        logical.map_or(Ok(()), |slot| Err(format!("the replication slot {} needs wal_level=logical", slot.name)))
     }
 
     async fn offer_slots(&mut self, ctx: &Context, files: &Files, standbys: &BTreeSet<NodeName>) -> DriverResult<()> {

@@ -30,8 +30,8 @@ fn has_wildcard(addresses: &str) -> bool {
 }
 
 impl Files {
-    /// See `Server::try_settings`.
-    pub(super) async fn try_settings(&self, ctx: &Context, replaced: &[String]) -> DriverResult<()> {
+    /// See `Server::try_settings`. Returns the text of the settings.
+    pub(super) async fn try_settings(&self, ctx: &Context, replaced: &[String]) -> DriverResult<String> {
         let (mut settings, ignored) = self.valid_settings(ctx).await?;
         if let Some((_, why)) = ignored.into_iter().find(|(name, _)| replaced.contains(name)) {
             return Err(why);
@@ -55,10 +55,11 @@ impl Files {
         let mut tried = self.rehearse_start(&settings).await;
         let libraries = session_libraries(&settings);
         if tried.is_ok() && !libraries.is_empty() {
-            tried = self.rehearse_start(&(settings + &line("shared_preload_libraries", libraries.join(",")))).await;
+            let preload = line("shared_preload_libraries", libraries.join(","));
+            tried = self.rehearse_start(&format!("{settings}{preload}")).await;
         }
         folder::remove(scratch).await?;
-        tried
+        tried.map(|()| settings)
     }
 
     async fn rehearse_start(&self, settings: &str) -> DriverResult<()> {
