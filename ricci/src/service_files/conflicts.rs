@@ -1,14 +1,41 @@
 //! The problems of files that only an administrator can settle, each with its remedy.
 
-use management::wire::service_files::{file_list, source_command};
+use management::setup::review::Loss;
+use management::wire::service_files::{file_list, source_command, sync_command};
 use model::ids::NodeName;
 use model::sentence;
+use model::sentence::Sentence;
 use model::status::FileSource;
 use node::service_files::messages::ScanResponse;
-use node::service_files::version::Version;
+use node::service_files::version::{Tree, Version};
 
 use super::context::Context;
 use super::local::rules::{Conflict, Plan};
+
+/// The declared paths among `changes` that `source` lacks. `ccs --syncfiles` needs consent to remove them, except for
+/// the drop-ins of a unit.
+pub(super) fn removed_roots(ctx: &Context, changes: &[String], source: &Tree) -> Vec<String> {
+    let mut roots = Vec::from_iter(ctx.files.paths.iter().cloned());
+    roots.retain(|root| changes.contains(root) && !source.contains_key(root));
+    roots.retain(|root| !(root.starts_with("/etc/systemd/") && root.ends_with(".d")));
+    roots
+}
+
+/// Adds the command that copies the files of `from`. It accepts the loss of `removed`, which the text then lists.
+pub(super) fn with_sync_command(
+    ctx: &Context,
+    remedy: Sentence,
+    purpose: Sentence,
+    from: &NodeName,
+    removed: &[String],
+) -> Sentence {
+    let command = sync_command(&ctx.name, from);
+    if removed.is_empty() {
+        return remedy.with_command(purpose, command);
+    }
+    sentence!("{remedy} The command removes {files} from the failover nodes.", remedy, files = file_list(removed))
+        .with_command(purpose, format!("{command} accept={}", Loss::RemovedFiles.word()))
+}
 
 /// `node` has not taken the version of `owner`, which is the present or the former one.
 pub(super) fn of_held(ctx: &Context, [node, owner]: [&NodeName; 2], plan: &Plan, version: &Version) -> ScanResponse {

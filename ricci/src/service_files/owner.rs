@@ -17,7 +17,7 @@ use node::service_files::messages::{ScanResponse, ScanTrigger};
 use node::service_files::version::{Tree, changed};
 use node::service_files::{Result, is_changing};
 
-use super::conflicts::{of_conflict, of_held};
+use super::conflicts::{of_conflict, of_held, removed_roots, with_sync_command};
 use super::context::{Context, ScanHistory, lock};
 use super::local::edits::Edits;
 use super::local::replica::{Replica, UnappliedVersion};
@@ -118,6 +118,7 @@ async fn look_at_edits(
         Ok(edits.map(|edits| (edits, vanished, Candidate { disk, tree, is_restless })))
     });
     let Some((edits, vanished, candidate)) = choose.await? else { return Ok(rest) };
+    let removed = removed_roots(ctx, &edits, &candidate.disk);
     let recorded = match vanished {
         Some(path) => Err(sentence!("{path} is missing or empty", path)),
         None if has_conflict => Err(sentence!("the changes were made while the service was not running on this node")),
@@ -126,7 +127,7 @@ async fn look_at_edits(
     let Err(why) = recorded else { return Ok(if memory.edited.is_some() { rest } else { ScanResponse::Fine }) };
     let name = ctx.name.bare();
     let node = &ctx.me;
-    let command = format!("{} accept=removed-files", sync_command(&ctx.name, &ctx.me));
+    let purpose = sentence!("If the files are correct and you want to copy them anyway, run:");
     Ok(ScanResponse::Problem {
         cause: sentence!(
             "The changes to {files} on {node} are not copied to the failover nodes of {name}: {why}",
@@ -135,8 +136,7 @@ async fn look_at_edits(
             node,
             why
         ),
-        remedy: sentence!("Remove the cause.")
-            .with_command(sentence!("If the files are correct and you want to copy them anyway, run:"), command),
+        remedy: with_sync_command(ctx, sentence!("Remove the cause."), purpose, node, &removed),
         source: None,
     })
 }

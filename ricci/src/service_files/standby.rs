@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use commands::terminal::clock;
 use machine::atomic_files::off_loop;
 use machine::packages::{self, Packages};
-use management::wire::service_files::{file_list, sync_command};
+use management::wire::service_files::file_list;
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::{Sentence, Text};
@@ -17,7 +17,7 @@ use node::service_files::change::interrupted;
 use node::service_files::messages::{ScanResponse, ScanTrigger};
 use node::service_files::version::Version;
 
-use super::conflicts::{of_conflict, of_held};
+use super::conflicts::{of_conflict, of_held, removed_roots, with_sync_command};
 use super::context::{Context, ScanHistory, lock};
 use super::local::replica::{IncomingVersion, Replica};
 use super::local::rules::Conflict;
@@ -135,6 +135,7 @@ pub(super) async fn look(
     let taking = taking.inspect_err(|_| memory.offered = None)?;
     let plan = taking.plan.clone();
     let tree = Arc::clone(&version.tree);
+    let removed = removed_roots(ctx, &plan.take, &tree);
     // What an upgrade has changed on one node is no edit.
     let upgrade = upgrade(owner, &offer, &plan.take).await;
     if !plan.is_whole() && (upgrade.is_none() || plan.conflict == Some(Conflict::Newer)) {
@@ -164,7 +165,7 @@ pub(super) async fn look(
     Box::pin(served::follow(ctx, owner, offer.served)).await?;
     let name = ctx.name.bare();
     let node = &ctx.me;
-    let command = sync_command(&ctx.name, owner);
+    let remedy = sentence!("Remove the cause; the node retries by itself.");
     Ok(match taken {
         Err(why) if plan.take.is_empty() => ScanResponse::Unchecked(why),
         Err(why) => ScanResponse::Problem {
@@ -175,8 +176,7 @@ pub(super) async fn look(
                 name,
                 why
             ),
-            remedy: sentence!("Remove the cause; the node retries by itself.")
-                .with_command(sentence!("To retry now:"), command),
+            remedy: with_sync_command(ctx, remedy, sentence!("To retry now:"), owner, &removed),
             source: None,
         },
         Ok(()) => ScanResponse::Fine,

@@ -116,12 +116,14 @@ fn edits_on_the_owner(cluster: &Cluster) {
     shows(cluster, 1, PROBLEMS, "node2 has not received the latest changes");
     arrives(cluster, &format!("test ! -e /etc/nginx/conf.d/z.conf && cat {SITE}"), "second");
     sh(cluster, 1, "rm /etc/nginx/conf.d/z.conf /etc/default/nginx");
+    shows(cluster, 1, PROBLEMS, "The command removes /etc/default/nginx from the failover nodes.");
     follow_advice(cluster, "/etc/default/nginx is missing or empty");
 
     sh(cluster, 1, &format!("{}; clusvcadm -r web -m node2", site("moved")));
     serves(cluster, 2, "moved");
     sh(cluster, 2, &format!("echo 'lisen 82;' >>{SITE}"));
     shows(cluster, 1, PROBLEMS, "are not copied to the failover nodes of web");
+    assert!(!sh(cluster, 1, &format!("{PROBLEMS} || true")).contains("accept="));
     cut_power(cluster, 2);
     serves(cluster, 1, "moved");
 }
