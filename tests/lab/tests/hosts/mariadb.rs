@@ -209,7 +209,9 @@ fn existing_mariadb_is_taken_over_with_one_command_and_given_back() -> Result<()
     ensure!(db.local(2, encrypted)? == "0", "an account for replication works without TLS");
 
     let settings = "sort-buffer-size=3M back_log=77 wrok_mem=1 sync_binlog=0";
-    db.sh(1, &format!("{CCS} --setparameter db {settings} && {CCS} --setdatabase db clients=192.0.2.0/23"))?;
+    // The command waits until both servers have restarted.
+    crate::backups::ccs(&db, 1, &format!("--setparameter db {settings}"))?;
+    db.sh(1, &format!("{CCS} --setdatabase db clients=192.0.2.0/23"))?;
     for host in [1, 2] {
         wait_answer(&db, host, "select @@sort_buffer_size, @@back_log, @@sync_binlog;", "3145728\t77\t1")?;
         wait_answer(&db, host, "select host from mysql.user where host like '192.%';", "192.0.2.0/255.255.254.0")?;

@@ -94,7 +94,7 @@ fn existing_redis_is_taken_over_and_given_back_and_lost_writes_are_set_aside() -
     ensure!(!stranger.ok() && !stranger.stdout.contains("PONG"), "{stranger:?}");
 
     // One setting applies at once, one needs a restart, and one would keep the server from starting.
-    db.sh(1, &format!("{CCS} --setparameter db maxmemory=300mb databases=32 max-memory=1"))?;
+    crate::backups::ccs(&db, 1, "--setparameter db maxmemory=300mb databases=32 max-memory=1")?;
     client("info memory", "maxmemory:314572800")?;
     client("select 31", "OK")?;
     see(&db, Endpoint::Host(1), "clustat --problems", "max-memory is ignored")?;
