@@ -110,6 +110,8 @@ impl Site {
         }
         if script.has(Part::Watchdogs) {
             line += if script.has(Part::ThirdNode) { " watchdog=1" } else { " watchdog=1 witness=luci" };
+            // Hosts with kernels are virtual machines, and no hypervisor fences them.
+            line += if self.lab.has_kernels { " softdog_in_vm=1" } else { "" };
         }
         if self.has(Part::WithoutFencing) && !self.has_fencing() {
             line += " fencing=none";
