@@ -12,7 +12,7 @@ mod risks;
 use std::process::ExitCode;
 
 use management::health::{failed_trials, file_warnings};
-use model::ids::{NodeName, ServiceName};
+use model::ids::NodeName;
 use model::rhel6_text::ResultCode;
 use model::status::{ClusterStatus, Command, Request};
 
