@@ -79,7 +79,8 @@ fn in_placement_order(conf: &Conf, mut names: Vec<ServiceName>) -> Vec<ServiceNa
     names.sort_by_cached_key(|name| {
         let service = conf.service(name);
         let priority = service.filter(|_| conf.rm.central_processing).map_or(0, |service| service.priority);
-        (service.map_or(0, |service| service.exclusive).wrapping_sub(1), priority, conf.precedence(name))
+        let exclusive = service.map_or(0, |service| service.exclusive);
+        (exclusive == 0, exclusive, priority, conf.precedence(name))
     });
     names
 }
@@ -108,8 +109,10 @@ impl Planner<'_> {
         }
         let Some((decision, reason)) = step.decision() else { return revisit };
         if PendingDecision::of(&decision) == own {
+            // As above, the delivery queues the service again.
             revisit = Revisit::default();
         }
+        // An undelivered decision may have taken the node, so this one is held back until the state shows that.
         if competes && self.has_undelivered && needs_another_node(view, &decision, &reason) {
             let held = start_node(&decision).filter(|_| is_placed_by_vetoes(view));
             revisit.trigger = revisit.trigger.max(held.map_or(Trigger::AnyChange, Trigger::HeldStart));

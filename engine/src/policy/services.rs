@@ -1,5 +1,7 @@
 //! The next step of one service, by its state and by the request for it. `node_choice` selects the node for a start,
 //! and `moves` has the reasons to leave one.
+//!
+//! The *order* of a service is the operator's request that is in progress for it (`ServiceRecord::order`).
 
 use std::cell::Cell;
 
@@ -43,7 +45,7 @@ impl<'a> ServiceView<'a> {
         Self { state, conf, name, record, service: conf.service(name), eligible_nodes, due: Cell::new(None) }
     }
 
-    /// A decision is due at this time if no event occurs first.
+    /// Has the service examined again at this time, even if no event occurs. `decide` returns the earliest such time.
     pub(super) fn look_again(&self, at: Option<Time>) {
         self.due.set(self.due.get().into_iter().chain(at).min());
     }
@@ -116,14 +118,17 @@ impl ServiceView<'_> {
         Some(Wait::Reload(node))
     }
 
+    /// The decision to stop the service on its owner. Like `settle`, it returns `Some` so that rules can be chained.
     pub(crate) fn stop(&self, after: AfterStop, reason: Reason) -> Option<(Decision, Reason)> {
         Some((Decision::Stop { service: self.name.clone(), epoch: self.record.epoch, after }, reason))
     }
 
+    /// The decision to leave a service without an owner stopped or disabled.
     pub(crate) fn settle(&self, state: ServiceState, reason: Reason) -> Option<(Decision, Reason)> {
         Some((Decision::Settle { service: self.name.clone(), epoch: self.record.epoch, state }, reason))
     }
 
+    /// The order, as the reason for a decision.
     pub(crate) fn requested(&self) -> Option<Reason> {
         let order = self.record.order.as_ref()?;
         Some(Reason::Requested { verb: order.request.command.verb().into(), origin: order.request.origin.clone() })
@@ -192,6 +197,7 @@ impl ServiceView<'_> {
         }
     }
 
+    /// What follows the stop that the order asks for. `None`: it asks for no stop, or that stop has been decided.
     fn after_order(&self, owner: NodeId) -> Option<AfterStop> {
         let order = self.record.order.as_ref().filter(|order| !order.begun)?;
         match &order.request.command {

@@ -122,7 +122,8 @@ impl ReplicatedState {
         self.services.get(name).is_some_and(|record| record.frozen)
     }
 
-    /// A service with copies and those that it needs, directly or through others. A frozen one follows none.
+    /// A service with copies and those that it needs, directly or through others. The needs of a frozen service are
+    /// left out, because it neither starts nor stops with them.
     fn with_needed<'a>(&self, conf: &'a Conf, name: &'a ServiceName) -> BTreeSet<&'a ServiceName> {
         let needs = |name| conf.service(name).filter(|_| !self.is_frozen(name)).into_iter().flat_map(|it| &it.needs);
         dependency::reachable(name, needs)
@@ -136,17 +137,17 @@ impl ReplicatedState {
 
     /// Whether a copy must stop because of a `needs`, `depend` or `<require>`, of its own or of a copy that it needs.
     fn lacks_support(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
-        let is_free = |it: &Service| it.needs.is_empty() && it.depend.is_empty() && it.rules.require.is_empty();
+        let is_independent = |it: &Service| it.needs.is_empty() && it.depend.is_empty() && it.rules.require.is_empty();
         let breaks_rule =
             |it: &Service| dependency::lost(self, conf, it).is_some() || !self.meets_requirements(conf, it, node);
-        conf.service(name).is_some_and(|service| !is_free(service))
+        conf.service(name).is_some_and(|service| !is_independent(service))
             && self.with_needed(conf, name).into_iter().any(|it| {
                 (it != name && self.has_copy_ended(conf, it, node))
                     || (!self.is_frozen(it) && conf.service(it).is_some_and(breaks_rule))
             })
     }
 
-    /// The agents of a joining node set their attributes before it is clean.
+    /// Whether the node meets each `<require>`. A joining node passes, because its agents are still setting attributes.
     pub(super) fn meets_requirements(&self, conf: &Conf, service: &Service, node: NodeId) -> bool {
         service.rules.require.is_empty()
             || self.members.get(&node).is_some_and(|member| !member.clean)
@@ -227,8 +228,8 @@ impl ReplicatedState {
         self.copy_task(conf, name, node) == Some(CopyTask::Start) && matches!(copy, None | Some(CopyState::Starting))
     }
 
-    /// Whether a service that needs the copy must leave the node. After a restart of the daemon, the copy is unknown
-    /// for a moment; that is no reason.
+    /// Whether the copy has ended or must stop, so that a service that needs it must leave the node. A copy that is
+    /// unknown for a moment, after a restart of the daemon, is not going.
     pub(crate) fn is_copy_going(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
         if let Some(database) = self.database(conf, name) {
             return database.is_copy_going(node);
@@ -236,6 +237,7 @@ impl ReplicatedState {
         self.has_copy_ended(conf, name, node) || self.lacks_support(conf, name, node)
     }
 
+    /// Whether the copy has failed, is stopping, cannot start for lack of a dependency, or is no longer wanted there.
     fn has_copy_ended(&self, conf: &Conf, name: &ServiceName, node: NodeId) -> bool {
         let Some(record) = self.services.get(name) else { return true };
         let has_ended = match record.copies.nodes.get(&node) {

@@ -28,6 +28,7 @@ use crate::state::replicated::ReplicatedState;
 use crate::types::ConfText;
 
 impl Engine {
+    /// Sends this node's history if it has a state, and otherwise all that a cluster needs to admit it.
     pub(crate) fn send_hello(&mut self, now: Time, out: &mut EngineOutput) {
         if self.stage != DaemonPhase::InGroup || self.departure == LeaveProgress::Goodbye {
             return;
@@ -89,7 +90,9 @@ impl Engine {
             }
             Message::Snapshot { .. } | Message::SnapshotPiece { .. } => {}
             Message::UpgradeRequired { node } if node == self.me => self.handle_upgrade_required(now, out),
-            Message::Goodbye { incarnation } if from == self.me && incarnation == self.incarnation => self.go(out),
+            Message::Goodbye { incarnation } if from == self.me && incarnation == self.incarnation => {
+                self.leave_and_exit(out)
+            }
             other => self.joining.phase.add_to_backlog(from, other),
         }
     }
@@ -125,8 +128,8 @@ impl Engine {
         } else if self.replicated().is_some_and(|state| may_admit_unsupported(state, &hello)) {
             self.step_aside(now, out);
         } else if self.admit(from, hello, out) {
-            // This node's own hello was sent before it formed the cluster. It needs no snapshot, but all members now
-            // treat it as a joining node, so `send_ready` reports its progress again.
+            // The hello can be this node's own, sent before it formed the cluster. It then needs no snapshot, but all
+            // members treat it as a joining node, so `send_ready` reports its progress again.
             let is_sender = |state: &&ReplicatedState| state.coordinator() == Some(self.me) && from != self.me;
             if let Some(state) = self.replicated().filter(is_sender) {
                 self.send_snapshot(state, from, nonce, out);
@@ -146,7 +149,7 @@ impl Engine {
         is_admitted
     }
 
-    /// This is usually the configuration on this node's disk, which need not be parsed again.
+    /// Parses a configuration. It is usually the one on this node's disk, which has already been parsed.
     pub(super) fn parse_conf(&self, conf: &ConfText) -> Option<Arc<Conf>> {
         let is_on_disk = self.disk.as_ref().is_some_and(|disk| disk.text == conf.text);
         match self.disk_conf.as_ref().filter(|known| is_on_disk && known.version == conf.version) {

@@ -27,14 +27,14 @@ impl Engine {
         });
         if from == self.me {
             if lawful {
-                self.go(out);
+                self.leave_and_exit(out);
             } else {
                 self.departure = LeaveProgress::Leaving { announced };
             }
         }
     }
 
-    pub(crate) fn go(&mut self, out: &mut EngineOutput) {
+    pub(crate) fn leave_and_exit(&mut self, out: &mut EngineOutput) {
         self.end_lease(out);
         out.actions.push(Action::LeaveGroup);
         out.actions.push(Action::Exit { reason: ExitReason::Left });
@@ -54,7 +54,7 @@ impl Engine {
         }
         let incarnation = self.incarnation;
         if self.view.is_empty() {
-            return self.go(out);
+            return self.leave_and_exit(out);
         }
         // Without quorum, all services on this node stop anyway.
         let holds = match &self.joined {

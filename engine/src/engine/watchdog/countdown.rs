@@ -26,7 +26,7 @@ impl Engine {
             }
             // Its last beats may not have arrived. A node without a state sends none.
             if self.joining.hellos.get(node).is_none_or(|hello| hello.state.is_some()) {
-                self.restart_count(now, *node);
+                self.restart_countdown(now, *node);
             }
         }
         let dropped = left.iter().filter(|(_, reason)| *reason == LeftReason::NodeDown);
@@ -36,7 +36,7 @@ impl Engine {
         }
     }
 
-    pub(super) fn restart_count(&mut self, now: Time, node: NodeId) {
+    pub(super) fn restart_countdown(&mut self, now: Time, node: NodeId) {
         if let Some(split) = &mut self.countdown.split {
             split.lost.remove(&node);
         }

@@ -1,5 +1,10 @@
-//! For how long this node may feed its watchdog. `rounds` renews the lease. The numbers of the rules are those of
-//! decisions.md#watchdog-fencing.
+//! For how long this node may feed its watchdog.
+//!
+//! The node sends the members a *promise*: its watchdog resets it unless it renews its *lease* in time (`rounds`). When
+//! they lose the node, they *count down* the promised time, and then treat it as fenced. The node must therefore never
+//! renew or lengthen its lease while another one may be counting down.
+//!
+//! The numbers of the rules are those of decisions.md#watchdog-fencing.
 
 use model::conf::cluster::watchdog::{CorosyncTimes, lease_ms};
 use model::conf::types::Conf;
@@ -21,6 +26,7 @@ impl Engine {
         is_settled && self.is_current_member(self.me, self.incarnation) && !self.may_be_counted_down()
     }
 
+    /// Whether the nodes that are cut off from this one could have quorum, which they need for a countdown.
     fn may_be_counted_down(&self) -> bool {
         self.lease.is_parted && !self.has_sole_quorum()
     }
@@ -37,7 +43,8 @@ impl Engine {
         member.is_some_and(|member| member.incarnation == incarnation && !member.goodbye)
     }
 
-    /// The lost nodes that may have the promise of this node. Only an earlier state knew those without a boot ID.
+    /// The lost nodes that may have received the promise of this node. One without a boot ID has never joined this
+    /// state, so it can have the promise only if the lease is older than the state.
     pub(super) fn lost_with_promise(&self) -> impl Iterator<Item = NodeId> {
         let lost = self.replicated().into_iter().flat_map(|state| &state.lost);
         lost.filter(|(_, it)| it.boot.is_some() || self.lease.is_older_than_state).map(|(&node, _)| node)
@@ -134,6 +141,7 @@ impl Engine {
         if is_nobody_lost && self.is_current_member(self.me, self.incarnation) {
             self.lease.is_older_than_state = false;
         }
+        // Once it is set, it stays set until this ring has the only quorum.
         self.lease.is_parted = self.is_anyone_away() || self.may_be_counted_down();
     }
 
@@ -166,7 +174,7 @@ impl Engine {
         }
     }
 
-    /// A node that has left cleanly needs no reset, unless its goodbye cannot have reached all members.
+    /// Ends the lease after a clean leave, unless a node that is cut off has missed the goodbye and may count down.
     pub(in crate::engine) fn end_lease(&mut self, out: &mut EngineOutput) {
         let has_left = self.replicated().and_then(|state| state.members.get(&self.me)).is_some_and(|it| it.goodbye);
         if has_left && !self.may_be_counted_down() {

@@ -2,8 +2,8 @@
 //!
 //! A round consists of two beats; the second is sent when the first is delivered. If both are delivered in one ring,
 //! the token has passed every node of that ring since the round began. No other daemon takes part, so one that hangs
-//! costs no other node its lease. A round in a quorate ring renews the lease, and lets `countdown` count up to its
-//! beginning.
+//! costs no other node its lease. A round in a quorate ring renews the lease. It also proves that this node was not
+//! paused, so its countdowns for lost nodes (`countdown`) may advance to the time at which the round began.
 
 use std::sync::Arc;
 
@@ -48,7 +48,7 @@ impl Engine {
         self.request_long_lease(length_ms, out);
     }
 
-    /// `None`: at once, because this ring has not had a round with this promise.
+    /// When the next round is due. `None`: at once, because this ring has not had a round with this promise.
     fn next_round_at(&self, promise: Option<&WatchdogPromise>, timeout_ms: u64) -> Option<Time> {
         let is_current = |round: &&LeaseRound| round.ring_seq == self.ring.seq && round.promise.as_ref() == promise;
         let round = self.lease.round.as_ref().filter(is_current)?;
@@ -76,7 +76,7 @@ impl Engine {
         promise: Option<WatchdogPromise>,
         out: &mut EngineOutput,
     ) {
-        self.restart_count(now, from);
+        self.restart_countdown(now, from);
         self.countdown.last_beats.insert(from, now);
         if !self.is_current_member(from, incarnation) {
             return;

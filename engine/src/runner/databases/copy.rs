@@ -93,10 +93,12 @@ impl CopyContext<'_> {
     }
 }
 
+/// A server that is only watched may be a primary.
 fn allows_writes(role: &Role) -> bool {
     matches!(role, Role::Watch | Role::Primary { .. })
 }
 
+/// Whether a driver can truthfully report this condition during a job with this role.
 fn fits_role(condition: &Condition, role: &Role) -> bool {
     match (role, condition) {
         (Role::Watch, _) | (_, Condition::Failed(_)) => true,

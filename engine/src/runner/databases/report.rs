@@ -18,14 +18,15 @@ pub(crate) struct DatabaseReport {
 }
 
 impl DatabaseReport {
-    fn news(database: &Database, message: DatabaseMessage) -> Self {
+    /// A report that the shared state lacks.
+    fn new(database: &Database, message: DatabaseMessage) -> Self {
         Self { database: database.name.clone(), message, is_known: false }
     }
 }
 
 /// The roster on the disk. It is uncertain while a save is running.
 pub(super) fn disk_contents(database: &Database, file: &RosterFile) -> Option<DatabaseReport> {
-    file.saving.is_none().then(|| DatabaseReport::news(database, DatabaseMessage::Disk(file.saved.clone())))
+    file.saving.is_none().then(|| DatabaseReport::new(database, DatabaseMessage::Disk(file.saved.clone())))
 }
 
 /// Whether the newest roster could be saved, if the shared state does not have that result yet.
@@ -34,7 +35,7 @@ pub(super) fn save_result(view: DatabaseView<'_>, me: NodeId, file: &RosterFile)
     let is_saved = file.roster() == Some(roster);
     let failure = if is_saved { None } else { Some(file.failure_of(roster)?) };
     (view.replication.saved_by.get(&me) != Some(&is_saved)).then(|| {
-        DatabaseReport::news(view.database, DatabaseMessage::Saved { roster: roster.clone(), failed: failure.cloned() })
+        DatabaseReport::new(view.database, DatabaseMessage::Saved { roster: roster.clone(), failed: failure.cloned() })
     })
 }
 
