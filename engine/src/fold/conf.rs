@@ -112,6 +112,7 @@ impl ReplicatedState {
         self.forget_changed_methods(before, conf);
         self.forget_unused_addresses(conf);
         self.standby.retain(|id| conf.node_by_id(*id).is_some());
+        self.forget_deleted_homes(before, conf);
         self.attributes.retain_nodes(|name| conf.node(name).is_some());
         self.note_narrowed_domains(before, conf);
         self.unpark();

@@ -3,6 +3,7 @@
 //! Standby is an administrator's intent: it persists across restarts of the daemon and of the whole cluster.
 
 use model::conf::types::Conf;
+use model::feature::Feature;
 use model::ids::{NodeId, ServiceName, Time};
 use model::sentence;
 use model::status::{FactKind, FactSeverity, Reason, Subject};
@@ -48,6 +49,20 @@ impl ReplicatedState {
             sentence!("{name} is online again; services moved away for standby will return", name)
         };
         folded.fact(at, Subject::Node(name), FactSeverity::Info, FactKind::NodeStandby, text, Some(reason));
+    }
+
+    /// A new node may get the ID of a deleted one, and must not attract the services that have left that one. The ID can
+    /// be missing in `before` if the node was deleted beside a member of the previous release.
+    pub(crate) fn forget_deleted_homes(&mut self, before: &Conf, conf: &Conf) {
+        if !self.supports(Feature::DeletedHomes) {
+            return;
+        }
+        let is_deleted = |home| before.node_by_id(home).is_none() || conf.node_by_id(home).is_none();
+        for name in self.services.select(|_, record| record.moves.home.is_some_and(is_deleted)) {
+            if let Some(mut record) = self.services.get_mut(&name) {
+                record.moves.home = None;
+            }
+        }
     }
 
     /// A service that has found a better node stays there, even if its domain changes later.

@@ -23,13 +23,17 @@ pub enum Feature {
     UnsupportedNodes,
     /// Until the first promotion, the roster of an accepted loss replaces the one that it has overruled.
     LateSuccessors,
+    /// A service no longer returns after standby to a node that has been deleted.
+    DeletedHomes,
+    /// The pause of a service keeps growing while it displaces other services for its retries.
+    DisplacingRetries,
 }
 
 impl Feature {
     /// The first protocol that has it.
     pub fn since(self) -> u8 {
         match self {
-            Self::UnsupportedNodes | Self::LateSuccessors => 13,
+            Self::UnsupportedNodes | Self::LateSuccessors | Self::DeletedHomes | Self::DisplacingRetries => 13,
         }
     }
 
