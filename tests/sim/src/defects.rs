@@ -1,14 +1,16 @@
 //! Defects that a scenario plants with the command `defect`, to show that a check finds them.
 
+use std::sync::Arc;
+
 use anyhow::{Result, bail};
-use engine::{Action, ConfText, Message};
+use engine::{Action, ConfText, DatabaseMessage, Message, ReportOutcome};
 use model::ids::{ConfVersion, NodeId};
 use model::status::Answer;
 
 use crate::scenario::parse_node;
 use crate::sim::Sim;
 
-/// What a daemon does instead of an action of its engine.
+/// What a daemon does instead of an action of its engine, or how the members misread its messages.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum DaemonDefect {
     /// It accepts requests, but does not send them to the members.
@@ -17,6 +19,12 @@ pub(crate) enum DaemonDefect {
     DropsResponses,
     /// It activates each configuration under this version.
     Activates(ConfVersion),
+    /// It dates failed checks a minute late, so that no failure seems to follow a start closely.
+    PostdatesFailures,
+    /// The members ignore its reports about databases, beginning with that of the roster on its disk.
+    RosterIgnored,
+    /// The members overlook that its roster is that of an accepted loss.
+    AcceptedLossIgnored,
 }
 
 impl Sim {
@@ -25,6 +33,9 @@ impl Sim {
             [node, "forgets", "requests"] => (node, DaemonDefect::ForgetsRequests),
             [node, "drops", "responses"] => (node, DaemonDefect::DropsResponses),
             [node, "activates", "version", number] => (node, DaemonDefect::Activates(ConfVersion(number.parse()?))),
+            [node, "postdates", "failures"] => (node, DaemonDefect::PostdatesFailures),
+            ["roster", "of", node, "is", "ignored"] => (node, DaemonDefect::RosterIgnored),
+            ["accepted", "loss", "of", node, "is", "ignored"] => (node, DaemonDefect::AcceptedLossIgnored),
             ["database", "logs", "end", "at", length] => {
                 self.databases.truncate_logs(length.parse()?);
                 return Ok(());
@@ -60,5 +71,25 @@ impl Sim {
             }
             (_, action) => Some(action),
         }
+    }
+
+    /// The message that the engines receive.
+    pub(crate) fn distort_message(&self, from: NodeId, mut message: Arc<Message>) -> Arc<Message> {
+        let Some((_, defect)) = self.daemon_defect.filter(|(node, _)| *node == from) else { return message };
+        match (defect, Arc::make_mut(&mut message)) {
+            (DaemonDefect::PostdatesFailures, Message::Report(report))
+                if matches!(report.outcome, ReportOutcome::CheckFailed { .. }) =>
+            {
+                report.at = report.at.plus_ms(60_000);
+            }
+            (DaemonDefect::RosterIgnored, Message::Database { database, .. }) => database.clear(),
+            (DaemonDefect::AcceptedLossIgnored, Message::Database { news, .. }) => {
+                if let DatabaseMessage::Disk(Some(saved)) = &mut **news {
+                    saved.roster.version.forced = 0;
+                }
+            }
+            _ => {}
+        }
+        message
     }
 }

@@ -369,6 +369,7 @@ impl<'a> Stage<'a> {
             ["rogue", node, ref decision @ ..] => crate::rogue::send(sim, parse_node(node)?, decision)?,
             ["defect", ref words @ ..] => sim.plant(words)?,
             ["repair"] => crate::random::settle(sim, u64::MAX),
+            ["machines", "follow"] => sim.node_changes.has_begun = true,
             ["heal"] => sim.heal_network(),
             ["kill", node] => sim.kill_daemon(parse_node(node)?),
             ["kill", "corosync", node] => sim.stop_corosync(parse_node(node)?),

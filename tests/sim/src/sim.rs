@@ -751,7 +751,11 @@ impl Sim {
         let event = match told {
             CpgEvent::Membership { members, left, joined } => Event::MembershipChanged { members, left, joined },
             CpgEvent::Ring { seq, members } => Event::RingChanged { ring_seq: seq, members },
-            CpgEvent::Message { from, message } => self.deliver(from, &message),
+            CpgEvent::Message { from, message } => {
+                self.note_roster_report(node, from, &message);
+                let message = self.distort_message(from, message);
+                self.deliver(from, &message)
+            }
         };
         self.happen(node, event);
         self.check_decision(node, doubts);

@@ -12,18 +12,20 @@ pub enum Excuse {
     // Databases.
     /// The first promotion after an operator has accepted a loss lacks acknowledged commits.
     AcceptedLoss,
-    /// A copy whose commits were given up is promoted once more, in a cluster that lacks its successor or has a member
-    /// of 0.6.0.
+    /// A copy whose commits were given up is promoted once more, in a new cluster whose members have reported no record
+    /// of that. Beside a member of 0.6.0, only the reports of the founders count.
     SuccessorUnheard,
     /// The database needs an operator while a copy is damaged, or set aside by an accepted loss.
     DamagedCopy,
     /// The database needs an operator while a standby lacks the records that it lost in a restart.
     ForgottenRecords,
-    /// The first start of the database needs an operator, because a node that may have started it was removed.
+    /// The first start of the database needs an operator, because a node was removed before it could report that it
+    /// has not started the database.
     RemovedBeforeFirstStart,
     /// The database stays down: a disk was lost, and the operator has removed the other copies.
     AllCopiesLost,
-    /// The database stays down: a rule or standby mode excludes a node with its data, and the others lack it.
+    /// The database stays down: a rule or standby mode excludes a node with its data. That node is the only guarantor,
+    /// or the other copies need a repair, which takes a running primary.
     DataOnExcludedNode,
 
     // Configurations and intents.
@@ -45,8 +47,6 @@ pub enum Excuse {
     FailedStop,
     /// A server restarts quickly for longer than usual, because a request or another event has ended its pause.
     PauseEnded,
-    /// A service stays down because it has failed to start on a node, and a retry makes no other service give way.
-    RetryDisplacesNothing,
     /// As in RHEL 6, a request succeeds on another node, because the requested one could not run the service.
     Fallback,
     /// A new configuration has changed the targets of a service since its move was decided.

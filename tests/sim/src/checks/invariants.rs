@@ -272,6 +272,7 @@ impl Sim {
     pub(crate) fn enter_history(&mut self, id: NodeId, inherited: Option<(NodeId, History)>) {
         let Some(history) = self.history_of(id) else { return };
         let founding = self.founded.insert(history);
+        self.expect_roster_reports(id);
         let engine = self.nodes.get(&id).and_then(|node| node.daemon.as_ref()).map(|daemon| &daemon.engine);
         let Some((state, conf)) = engine.and_then(|engine| engine.replicated().zip(engine.conf())) else { return };
         let founders: BTreeSet<NodeId> = state.members.keys().copied().collect();

@@ -141,25 +141,14 @@ impl Sim {
                 && self.has_needed_copies(state, service, *id)
                 && !checker.is_crowded(service, *id)
                 && checker.lets_start(service, *id)
-                && !self.excuse(
-                    Excuse::RetryDisplacesNothing,
-                    record.round.tried.contains(id) && checker.shared(service, *id).is_some(),
-                )
         };
         let has_copy = |id: &&NodeId| service.database.is_none() || conf.copy_nodes(service).any(|it| it.id == **id);
         let nodes = Vec::from_iter(online.iter().filter(has_copy).copied().filter(could_run));
         let node = nodes.first()?;
         let is_excluded =
             |id| state.standby.contains(&id) || checker.is_crowded(service, id) || !checker.lets_start(service, id);
-        let is_data_excluded = record.database.as_deref().is_some_and(|database| {
-            let waits = |id| {
-                let report = database.reports.get(&id);
-                report.is_some_and(|it| matches!(it.observation.condition, Condition::Standby { .. }))
-            };
-            let has_data = |id| waits(id) || database.roster.as_ref().is_some_and(|it| it.primary == id);
-            state.members.keys().any(|id| has_data(*id) && is_excluded(*id))
-                && nodes.iter().all(|id| is_behind(database, *id, *id))
-        });
+        let is_data_excluded =
+            state.members.keys().any(|id| is_excluded(*id) && self.is_data_only_on((state, service), *id, &nodes));
         (!self.excuse(Excuse::DataOnExcludedNode, is_data_excluded))
             .then(|| format!("{name} is {} ({}), but n{node} could run it", record.state.name(), record.reason.text()))
     }

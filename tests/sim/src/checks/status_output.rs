@@ -21,6 +21,7 @@ impl Sim {
         self.note_placement(id, &decide.decision);
         let Decision::Start { service, on, epoch } = &decide.decision else { return };
         self.note_decided_start(id, service, (*on, *epoch));
+        self.note_decided_promotion(id, service, *on);
         let Some(daemon) = self.daemon(id) else { return };
         let Some(explanation) = daemon.engine.explain(self.time_on(id), service) else {
             return self.violate(|| format!("n{id} starts {service} and cannot explain it"));

@@ -2,6 +2,7 @@
 //! operators of random runs (`trouble`). The world checks that no acknowledged commit is lost, and that no two copies
 //! can acknowledge commits.
 
+mod excuses;
 mod server;
 mod trouble;
 
@@ -9,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use engine::Event;
 use engine::database::{Job, JobId, SavedRoster};
-use model::feature::Feature;
 use model::ids::{NodeId, ServiceName};
 
 use crate::checks::excuses::Excuse;
-use crate::sim::{Sim, Task};
+use crate::sim::{History, Sim, Task};
 use crate::world::params::Range;
+use excuses::{AcceptedLoss, RosterReports};
 use server::{Model, StepContext};
 pub use trouble::{DATABASE, DatabaseSpec};
 
@@ -89,6 +90,7 @@ pub struct Databases {
     rosters: BTreeMap<(NodeId, String), SavedRoster>,
     /// The databases for which a node has had a job, which it keeps beside the rosters.
     definitions: BTreeSet<(NodeId, String)>,
+    roster_reports: BTreeMap<History, RosterReports>,
     /// Rosters that a daemon is saving.
     saves: BTreeMap<NodeId, VecDeque<(String, SavedRoster)>>,
     /// Nodes with a scheduled step.
@@ -241,7 +243,7 @@ impl Sim {
             return;
         }
         let reachable = self.reachable_from(id);
-        self.note_unheard_successors(id);
+        let history = self.history_of(id);
         let mut around =
             StepContext { now: self.now, rng: &mut self.rng, habits: self.databases.habits, reachable: &reachable };
         let (mut events, mut lines, mut violation, mut has_changed, mut until) =
@@ -252,7 +254,11 @@ impl Sim {
             let was_busy = model.servers[&id].busy_until();
             has_changed |= model.step(id, &mut around);
             lines.append(&mut model.lines);
-            has_lost_commits |= std::mem::take(&mut model.has_lost_as_accepted);
+            if std::mem::take(&mut model.has_lost_as_accepted) {
+                has_lost_commits = true;
+                let forced = self.databases.rosters.get(&(id, name.clone())).map(|it| it.roster.version.forced);
+                model.accepted_loss = history.zip(forced).map(|(history, forced)| AcceptedLoss { history, forced });
+            }
             has_returned |= std::mem::take(&mut model.has_returned_to_given_up);
             if self.databases.unrepaired.contains(&id)
                 && model.is_sound(id, around.now)
@@ -282,15 +288,6 @@ impl Sim {
             self.plan_database_steps();
         }
         events.into_iter().for_each(|event| self.happen(id, event));
-    }
-
-    fn note_unheard_successors(&mut self, id: NodeId) {
-        let state = self.daemon(id).and_then(|daemon| daemon.engine.replicated());
-        let heard = state.filter(|state| state.supports(Feature::LateSuccessors));
-        let heard = Vec::from_iter(heard.into_iter().flat_map(|state| state.members.keys().copied()));
-        for model in self.databases.models.values_mut() {
-            model.is_successor_unheard = model.given_up.as_ref().is_some_and(|(node, _)| !heard.contains(node));
-        }
     }
 
     /// The database servers of a node are killed.

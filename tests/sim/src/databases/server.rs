@@ -10,6 +10,7 @@ use model::conf::services::databases::ReplicationMode;
 use model::ids::{NodeId, NodeName};
 use model::status::CopyFigures;
 
+use super::excuses::AcceptedLoss;
 use super::{Habits, Shortcut};
 use crate::rng::Rng;
 
@@ -94,6 +95,8 @@ pub(super) struct Server {
     is_asynchronous: bool,
     /// The driver has noticed a promotion by hand.
     is_stray: bool,
+    /// The cluster that has decided its promotion had no record of the last accepted loss.
+    pub(super) is_successor_unheard: bool,
     /// Its disk is full: it keeps running, but does not write, receive or start.
     pub(super) is_full: bool,
     pub(super) version: Option<u32>,
@@ -113,11 +116,10 @@ pub(super) struct Model {
     pub(super) is_loss_accepted: bool,
     /// A promotion has just made use of that.
     pub(super) has_lost_as_accepted: bool,
-    /// The node that was promoted then, and the commits that it lacked.
-    pub(super) given_up: Option<(NodeId, BTreeSet<u64>)>,
-    /// The cluster of the stepping node cannot know of that loss: the successor is no member, or a member runs 0.6.0.
-    pub(super) is_successor_unheard: bool,
-    /// A promotion has just gone back to the commits that were given up, for that reason.
+    pub(super) accepted_loss: Option<AcceptedLoss>,
+    /// The commits that were lost then.
+    given_up: BTreeSet<u64>,
+    /// A promotion has just gone back to those commits, with `Server::is_successor_unheard`.
     pub(super) has_returned_to_given_up: bool,
     /// Who acknowledged last, and when.
     pub(super) last_acknowledged: Option<(NodeId, u64)>,
@@ -229,6 +231,21 @@ impl Model {
         let Some((server, leader)) = self.servers.get(&id).zip(self.servers.get(&primary)) else { return false };
         let follows = server.process == Process::Standby { source: Some(primary) } && !server.is_stray;
         leader.is_primary() && (id == primary || (follows && server.data == leader.data))
+    }
+
+    /// Whether the copy has data, and lacks a promised commit only if every copy does.
+    pub(super) fn has_best_data(&self, id: NodeId) -> bool {
+        let has_all = |server: &Server| self.promised.is_subset(&server.entries().iter().map(|it| it.id).collect());
+        let Some(server) = self.servers.get(&id).filter(|server| server.has_data()) else { return false };
+        has_all(server) || !self.servers.values().any(has_all)
+    }
+
+    /// Whether a standby has the records of another copy, or can receive them without a repair.
+    pub(super) fn can_catch_up(&self, id: NodeId, source: NodeId) -> bool {
+        let Some((own, theirs)) = self.servers.get(&id).zip(self.servers.get(&source)) else { return false };
+        let is_same_history =
+            own.entries().starts_with(theirs.entries()) || theirs.entries().starts_with(own.entries());
+        own.has_data() && !own.is_incomplete && !own.is_stray && is_same_history
     }
 
     /// Ends the processes of a copy.
@@ -376,6 +393,7 @@ impl Model {
         server.process = Process::Primary(Primary { acknowledged, ..Primary::default() });
         (server.has_received, server.is_incomplete, server.is_stray) = (false, false, false);
         let has: BTreeSet<u64> = server.entries().iter().map(|entry| entry.id).collect();
+        let is_successor_unheard = std::mem::take(&mut server.is_successor_unheard);
         self.append(id, Some(timeline));
         let (lost, is_accepted) = (self.promised.difference(&has).count(), std::mem::take(&mut self.is_loss_accepted));
         if let Some((other, _)) = self.servers.iter().find(|(other, server)| **other != id && server.is_primary()) {
@@ -383,12 +401,10 @@ impl Model {
         } else if lost > 0 && is_accepted {
             self.has_lost_as_accepted = true;
             self.lines.push(format!("writer: acknowledged commits are missing on n{id}, as accepted"));
-            self.given_up = Some((id, &self.promised - &has));
+            self.given_up = &self.promised - &has;
             self.promised.retain(|commit| has.contains(commit));
-        } else if lost > 0
-            && self.is_successor_unheard
-            && self.given_up.take_if(|(_, commits)| !commits.is_disjoint(&has)).is_some()
-        {
+        } else if lost > 0 && is_successor_unheard && !self.given_up.is_disjoint(&has) {
+            self.given_up.clear();
             self.has_returned_to_given_up = true;
             self.lines.push(format!("writer: n{id} serves the data that was given up, without the later commits"));
             self.promised.retain(|commit| has.contains(commit));

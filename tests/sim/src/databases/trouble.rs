@@ -358,8 +358,7 @@ impl Sim {
         if status.can_accept_loss
             && (self.excuse(Excuse::DamagedCopy, !self.databases.unrepaired.is_empty())
                 || self.excuse(Excuse::ForgottenRecords, servers.any(|server| server.is_incomplete))
-                || self
-                    .excuse(Excuse::RemovedBeforeFirstStart, status.term == 0 && self.effects.contains("removed-node")))
+                || self.excuse(Excuse::RemovedBeforeFirstStart, status.term == 0 && self.has_removed_unheard_node(on)))
         {
             self.accept_loss(on);
         }

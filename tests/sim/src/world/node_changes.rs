@@ -16,8 +16,8 @@ const NODES_MIN: u32 = 3;
 /// See the module documentation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct NodeChanges {
-    /// An operator has begun a change. Scenarios add and remove nodes only in cluster.conf.
-    has_begun: bool,
+    /// An operator has begun a change. Without `machines follow`, scenarios add and remove nodes only in cluster.conf.
+    pub(crate) has_begun: bool,
     /// The machines that have been removed. They are off.
     removed: BTreeMap<NodeId, Node>,
 }

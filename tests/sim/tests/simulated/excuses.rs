@@ -57,6 +57,36 @@ fn repaired_copy_does_not_excuse_a_later_wait_for_an_operator() {
 }
 
 #[test]
+fn given_up_copy_does_not_return_beside_a_record_of_the_loss() {
+    let accepted = "cluster database-two.conf; boot n1 n2; settle; database cut on n2 20; wait 15; fences leave off; \
+        power n1 off; settle; command n2 accept-loss db; settle";
+    let late_successor = "fences fail; kill n2; boot n1; wait 8; start n2; settle";
+    detects(&format!("{accepted}; defect accepted loss of n2 is ignored; {late_successor}"), "is promoted without");
+}
+
+#[test]
+fn removal_of_a_node_that_has_reported_its_roster_needs_no_operator() {
+    let removal = "leave n4; settle; remove n1 failoverdomainnode n4; remove n1 clusternode n4; settle";
+    let cluster =
+        "cluster database-four.conf; machines follow; defect roster of n4 is ignored; boot n1 n2 n3 n4; settle";
+    detects(&format!("{cluster}; {removal}; repair"), "service:db is stopped");
+}
+
+#[test]
+fn excluded_primary_does_not_excuse_an_outage_beside_sound_copies() {
+    let cluster = "cluster database-three.conf; set service db memory=2G; boot n1 n2 n3; settle";
+    let crash =
+        "conf n1 set clusternode n1 memory=1G; settle; defect database looks incomplete; database crashes on n1";
+    detects(&format!("{cluster}; {crash}; repair"), "service:db is stopped");
+}
+
+#[test]
+fn restarts_without_a_pause_are_detected_after_a_request() {
+    let exits = "defect n1 postdates failures; exits script:web; wait 5; command n1 unfreeze web; wait 120";
+    detects(&format!("cluster three-nodes.conf; boot n1 n2 n3; settle; {exits}"), "times without a pause");
+}
+
+#[test]
 fn versions_are_checked_in_small_clusters_and_after_a_minority_has_formed_one() {
     let alone = "cluster three-nodes.conf; boot n1 n2 n3; settle; stopall n1; settle; start n1; settle; start n2; \
         start n3; settle";
