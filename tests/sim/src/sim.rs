@@ -300,6 +300,8 @@ pub struct Sim {
     pub(crate) open_offers: BTreeMap<u64, (NodeId, u32)>,
     /// Overrides of agent behaviour, by node (or all), resource and operation.
     pub behaviours: BTreeMap<(Option<NodeId>, ResourceName, Operation), Behaviour>,
+    /// The operations that agents have run; `None`: not recorded.
+    pub(crate) operations: Option<BTreeSet<(ResourceName, Operation)>>,
     /// Fence methods that do not work, by victim (or all).
     pub broken_fences: BTreeSet<Option<NodeId>>,
     /// Fence agents that report success without fencing, by victim (or all).
@@ -408,6 +410,7 @@ impl Sim {
             asked: BTreeMap::new(),
             open_offers: BTreeMap::new(),
             behaviours: BTreeMap::new(),
+            operations: None,
             broken_fences: BTreeSet::new(),
             lying_fences: BTreeSet::new(),
             broken_devices: BTreeSet::new(),

@@ -7,7 +7,7 @@ use engine::{GuestPower, Operation, SilentMethods};
 use model::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
 use model::conf::services::start_order::start_order;
 use model::conf::types::{Conf, FenceInstance, Node, Service};
-use model::ids::{NodeId, NodeName, ServiceName};
+use model::ids::{NodeId, NodeName, ResourceName, ServiceName};
 use model::rhel6_text::ServiceState;
 use model::status::Command;
 use model::survival::{Fault, Survival, SurvivalQuery};
@@ -133,6 +133,7 @@ impl Sim {
         let expected = &(&served - &predicted_down(survival, fault)) - &unstated;
         let failure = fault.sentence().text();
         world.tell(|| format!("world, in a copy: {failure}"));
+        world.operations = Some(BTreeSet::new());
         world.cause(&conf, fault);
         let mut outcome = world.final_outcome(&conf, &served, &expected);
         let is_split = world.sides.values().any(|side| *side != 0);
@@ -141,8 +142,10 @@ impl Sim {
         if let Some(name) = expected.difference(&outcome).next() {
             world.violate(|| format!("{name} stays down if {failure}, but was predicted to survive"));
         }
+        let operations = world.operations.take().unwrap_or_default();
         let can_lose_race = |name: &ServiceName| {
-            self.lost_race(&conf, fault, &[name.clone()].into()).is_some_and(|(world, ..)| world.violation.is_none())
+            let race = self.lost_race(&conf, fault, &operations, &[name.clone()].into());
+            race.is_some_and(|(world, ..)| world.violation.is_none())
         };
         let is_excused = |name: &ServiceName| {
             self.excuse(Excuse::ListedForNode, unstated.contains(name))
@@ -160,7 +163,7 @@ impl Sim {
         if world.violation.is_some() {
             return Err(Box::new(world));
         }
-        let Some((mut world, down, slow)) = self.lost_race(&conf, fault, &expected) else { return Ok(()) };
+        let Some((mut world, down, slow)) = self.lost_race(&conf, fault, &operations, &expected) else { return Ok(()) };
         let down = Vec::from_iter(down.iter().map(ServiceName::as_str)).join(" and ");
         world.violate(|| format!("{down} stays down if {failure} and {slow}, but was predicted to survive"));
         Err(Box::new(world))
@@ -168,24 +171,32 @@ impl Sim {
 
     /// Repeats the failure with all starts slow, all stops, and the start or the stop of each service: no prediction
     /// knows the times of agents. Returns the first copy that has a violation or in which `watched` services stay down,
-    /// with those services and with what was slow.
+    /// with those services and with what was slow. `operations`: what the agents have run after the failure at their
+    /// usual speed.
     fn lost_race(
         &self,
         conf: &Conf,
         fault: &Fault,
+        operations: &BTreeSet<(ResourceName, Operation)>,
         watched: &BTreeSet<ServiceName>,
     ) -> Option<(Self, BTreeSet<ServiceName>, String)> {
         watched.first()?;
         let (all, served) = (conf.services.as_slice(), self.served(conf));
         let groups = std::iter::once(all).chain(all.chunks(1).filter(|_| are_services_related(conf)));
         groups.flat_map(|it| [(it, Operation::Start), (it, Operation::Stop)]).find_map(|(services, operation)| {
+            let last_resources = services.iter().filter_map(|service| start_order(service).pop());
+            let delayed = Vec::from_iter(last_resources.map(|resource| (resource.name.clone(), operation)));
+            // Unless one of the slow operations runs, the repetition takes the same course.
+            if self.behaviours.is_empty() && !delayed.iter().any(|it| operations.contains(it)) {
+                return None;
+            }
             let names = Vec::from_iter(services.iter().map(|service| service.name.as_str())).join(", ");
             let slow = format!("the {} of {names} is slow", operation.name());
             let mut world = self.clone();
             world.tell(|| format!("world, in a copy: {}, and {slow}", fault.sentence().text()));
             world.behaviours.clear();
-            for resource in services.iter().filter_map(|service| start_order(service).pop()) {
-                world.behaviours.insert((None, resource.name.clone(), operation), Behaviour::Slow);
+            for (resource, operation) in delayed {
+                world.behaviours.insert((None, resource, operation), Behaviour::Slow);
             }
             world.cause(conf, fault);
             // A service that is up early can still lose its place to one that is not watched.

@@ -286,6 +286,9 @@ impl Sim {
 
     fn run_agent(&mut self, id: NodeId, run_id: RunId, run: Run) {
         self.check_run(id, &run);
+        if let Some(operations) = &mut self.operations {
+            operations.insert((run.resource.name.clone(), run.operation));
+        }
         let behaviour = self.behaviour(id, &run);
         if run.operation == Operation::Stop && behaviour != crate::sim::Behaviour::Works {
             self.failed_stops.insert((id, run.instance.clone()));
