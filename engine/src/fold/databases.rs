@@ -545,8 +545,8 @@ impl Replication {
     }
 
     /// Whether an operator has given up the roster of this cluster for another one, and this cluster has promoted no
-    /// copy yet. That happens if a node that was given up forms the cluster before its successor joins. The other roster
-    /// must have a later term: without a promotion, no commit depends on it.
+    /// copy yet. That happens if a node that was given up forms the cluster before its successor joins. The other
+    /// roster must have a later term: without a promotion, no commit depends on it.
     fn is_overruled_by(&self, other: &Roster) -> bool {
         let is_unused = self.promotion.is_none() && self.vacancy.as_ref().is_some_and(|vacancy| !vacancy.has_crashed);
         let is_earlier = |own: &Roster| {

@@ -51,8 +51,8 @@ impl ReplicatedState {
         folded.fact(at, Subject::Node(name), FactSeverity::Info, FactKind::NodeStandby, text, Some(reason));
     }
 
-    /// A new node may get the ID of a deleted one, and must not attract the services that have left that one. The ID can
-    /// be missing in `before` if the node was deleted beside a member of the previous release.
+    /// A new node may get the ID of a deleted one, and must not attract the services that have left that one. The ID
+    /// can be missing in `before` if the node was deleted beside a member of the previous release.
     pub(crate) fn forget_deleted_homes(&mut self, before: &Conf, conf: &Conf) {
         if !self.supports(Feature::DeletedHomes) {
             return;

@@ -27,8 +27,8 @@ pub(crate) struct Queue<'a, 'l> {
     pub(crate) load: &'a Load<'l>,
 }
 
-/// It has no owner and should get one. A service that has failed on every node only retries, and displaces nothing until
-/// `retry` renews its claim.
+/// It has no owner and should get one. A service that has failed on every node only retries, and displaces nothing
+/// until `retry` renews its claim.
 fn wants_start(service: &Service, record: &ServiceRecord) -> bool {
     let is_enabled = service.autostart || record.enabled_by_hand || record.last_transition.is_some();
     let by_itself = match record.state {

@@ -1,5 +1,5 @@
-//! When a database may lose commits, stay down or need an operator although its copies work. These excuses depend on the
-//! real logs and on the delivered messages, not on what the engines conclude from them.
+//! When a database may lose commits, stay down or need an operator although its copies work. These excuses depend on
+//! the real logs and on the delivered messages, not on what the engines conclude from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
