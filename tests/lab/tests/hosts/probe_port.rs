@@ -91,7 +91,7 @@ fn postgresql_behind_haproxy_loses_no_commit_in_five_failovers() {
     );
     assert_eq!(fresh.sh(ROUTER, &burst), "f\n".repeat(4), "clients have reached standbys");
 
-    let server = || fresh.sh(first, "ss -Hltnp sport = 8008");
+    let server = || fresh.sh(first, "ss -Hltnp sport = 8008 | grep -o 'users:.*'");
     let (before, daemon) = (server(), fresh.sh(first, "pgrep -o -x rgmanager"));
     fresh.sh(first, "systemctl reload rgmanager");
     fresh.shows(first, &format!("pgrep -o -x rgmanager | grep -vw {} && echo replaced", daemon.trim()), "replaced");
