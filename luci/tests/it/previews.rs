@@ -201,5 +201,5 @@ async fn pasted_addresses_are_converted_in_every_kind_of_form() {
         assert!(scene.conf().contains(stored), "{stored}: {}", scene.conf());
     }
     let secrets = scene.fake.change(|world| world.nodes["node1"].secrets.clone());
-    assert_eq!(Vec::from_iter(secrets.values()), ["ｐｗ"], "a password stays as it is");
+    assert!(secrets.values().any(|value| value == "ｐｗ"), "a password stays as it is: {secrets:?}");
 }

@@ -166,7 +166,7 @@ async fn a_password_goes_to_the_nodes_and_only_its_name_into_the_configuration()
 
 #[tokio::test]
 async fn a_draft_holds_no_secret_either() {
-    let (luci, fake, _nodes, mut browser) = cluster().await;
+    let (luci, _fake, _nodes, mut browser) = cluster().await;
     browser.submit("/clusters/alpha/configure", "/clusters/alpha/draft/begin", &[]).await;
     let page = "/clusters/alpha/add-fence-device";
     let added = browser.submit(&format!("{page}?agent=fence_test"), page, &DEVICE).await;
