@@ -312,8 +312,16 @@ impl Sim {
             self.request(NodeId(1), command);
         }
         let (mut decided, mut since, until) = (before.decided, self.now, self.now + 40 * REST_MS);
+        let mut maintained = self.now;
         while self.violation.is_none() && self.now < since + REST_MS {
             self.step();
+            // A move can free the only node for which an operator can accept a loss.
+            if self.now >= maintained + REST_MS / 3 {
+                let requests = self.asked.len();
+                self.maintain_database();
+                maintained = self.now;
+                since = if self.asked.len() == requests { since } else { self.now };
+            }
             let Some(state) = self.first_state() else { break };
             let is_busy = |it: &ServiceRecord| {
                 !matches!(it.state, ServiceState::Started | ServiceState::Stopped | ServiceState::Disabled)

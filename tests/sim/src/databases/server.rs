@@ -233,11 +233,13 @@ impl Model {
         leader.is_primary() && (id == primary || (follows && server.data == leader.data))
     }
 
-    /// Whether the copy has data, and lacks a promised commit only if every copy does.
+    /// Whether the copy has data, and lacks a promised commit only if every copy does. A stray counts only if no other
+    /// copy has data.
     pub(super) fn has_best_data(&self, id: NodeId) -> bool {
         let has_all = |server: &Server| self.promised.is_subset(&server.entries().iter().map(|it| it.id).collect());
-        let Some(server) = self.servers.get(&id).filter(|server| server.has_data()) else { return false };
-        has_all(server) || !self.servers.values().any(has_all)
+        let rank = |server: &Server| (server.has_data(), !server.is_stray, has_all(server));
+        let own = self.servers.get(&id).filter(|server| server.has_data());
+        own.is_some_and(|own| self.servers.values().all(|other| rank(other) <= rank(own)))
     }
 
     /// Whether a standby has the records of another copy, or can receive them without a repair.
