@@ -51,9 +51,6 @@ impl ReplicatedState {
             Decision::Settle { service, state, .. } if conf.services_with_copies().contains(service) => {
                 self.step(at, conf, service, folded, |record, step| record.settle_copies(step, *state, reason));
             }
-            Decision::Settle { service, state: ServiceState::Stopped, .. } if self.renews_claim(service, &reason) => {
-                self.step(at, conf, service, folded, |record, step| record.renew_claim(step, reason));
-            }
             Decision::Settle { service, state, .. } => {
                 self.step(at, conf, service, folded, |record, step| record.settle(step, *state, reason));
             }

@@ -77,8 +77,7 @@ impl ServiceView<'_> {
             return next;
         }
         if self.waits_quietly() {
-            let retry = self.retry_beside_others(service, load, now);
-            return Wait::Node.unless(retry.or_else(|| self.renew_claim(service, load, now)));
+            return Wait::Node.unless(self.retry_beside_others(service, load, now));
         }
         let reason = if let Some(reason) = blocked_by(service, self.record, self.eligible_nodes, load) {
             reason

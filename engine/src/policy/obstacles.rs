@@ -88,8 +88,7 @@ pub(crate) fn blocked_by(
         .or(crowded)
 }
 
-/// What keeps the service from each of these nodes.
-pub(super) fn excluded(service: &Service, nodes: &[NodeId], load: &Load<'_>) -> Reason {
+fn excluded(service: &Service, nodes: &[NodeId], load: &Load<'_>) -> Reason {
     let conf = load.conf();
     let allowed: Vec<NodeId> = nodes.iter().copied().filter(|node| is_allowed(conf, service, *node)).collect();
     let of_node = |node: &NodeId| Some(load.veto(*node, service)?.sentence(&node_name(conf, *node)));

@@ -27,8 +27,7 @@ pub(crate) struct Queue<'a, 'l> {
     pub(crate) load: &'a Load<'l>,
 }
 
-/// It has no owner and should get one. A service that has failed on every node only retries, and displaces nothing
-/// until `retry` renews its claim.
+/// It has no owner and should get one. A service that has failed on every node only retries, and displaces nothing.
 fn wants_start(service: &Service, record: &ServiceRecord) -> bool {
     let is_enabled = service.autostart || record.enabled_by_hand || record.last_transition.is_some();
     let by_itself = match record.state {
@@ -152,14 +151,10 @@ impl Queue<'_, '_> {
     /// The node that a service needs for its start: the only one that can run it, or else the best one from which only
     /// services that give way to it exclude it.
     pub(crate) fn needed_node(&self, name: &ServiceName) -> Option<NodeId> {
-        self.needed_node_with(self.conf.service(name)?, self.state.services.get(name)?)
-    }
-
-    /// Like `needed_node`, if the service had this record.
-    pub(super) fn needed_node_with(&self, service: &Service, record: &ServiceRecord) -> Option<NodeId> {
         let state = self.state;
         let conf = self.conf;
-        let name = &service.name;
+        let service = conf.service(name)?;
+        let record = state.services.get(name)?;
         if !wants_start(service, record) || self.load.planned_on(name).is_some() {
             return None;
         }

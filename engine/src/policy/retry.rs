@@ -2,8 +2,7 @@
 //! pauses.
 //!
 //! A service that keeps failing right after its start is paused before it returns to a node. One that has failed to
-//! start on the free nodes waits for the occupied ones, and tries the free ones again meanwhile. A retry displaces
-//! another service only after a much longer pause.
+//! start on the free nodes waits for the occupied ones, and tries the free ones again meanwhile.
 
 use model::conf::types::Service;
 use model::ids::{NodeId, Time};
@@ -11,10 +10,9 @@ use model::rhel6_text::ServiceState;
 use model::status::Reason;
 
 use crate::message::Decision;
-use crate::policy::obstacles::excluded;
 use crate::policy::services::ServiceView;
 use crate::state::placement::Load;
-use crate::state::record::{EARLY_MS, ServiceRecord, displacing_pause_ms};
+use crate::state::record::{EARLY_MS, ServiceRecord};
 use crate::state::replicated::node_name;
 
 impl ServiceView<'_> {
@@ -63,7 +61,7 @@ impl ServiceView<'_> {
         Some(record)
     }
 
-    /// Tries again on a node where the service has failed to start, if no other service is in the way.
+    /// A retry displaces nothing.
     pub(super) fn retry_beside_others(
         &self,
         service: &Service,
@@ -80,23 +78,5 @@ impl ServiceView<'_> {
             **because = Reason::NoNodeLeft { tried, after_start: false };
         }
         Some((start, reason))
-    }
-
-    /// The retry is due, but a service that gives way to this one has taken the node. After a long pause, the service
-    /// forgets its failed starts, so that the other one leaves the node again (`precedence`).
-    pub(super) fn renew_claim(&self, service: &Service, load: &Load<'_>, now: Time) -> Option<(Decision, Reason)> {
-        self.conf.apart_from(self.name, true).next()?;
-        let mut record = if self.record.pause.parked { self.record.clone() } else { self.record_for_retry(now)? };
-        record.pause.parked = false;
-        let node = self.queue(load).needed_node_with(service, &record)?;
-        load.veto(node, service)?;
-
-        let earlier_pauses = record.pause.retry.map_or(0, |retry| retry.failed_rounds.saturating_sub(1));
-        let due = record.last_transition?.plus_ms(displacing_pause_ms(earlier_pauses));
-        if due > now {
-            self.look_again(Some(due));
-            return None;
-        }
-        self.settle(ServiceState::Stopped, excluded(service, self.eligible_nodes, load))
     }
 }

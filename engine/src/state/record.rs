@@ -169,18 +169,11 @@ pub(crate) const EARLY_MS: u64 = 30_000;
 /// After more early failures in a row than this, the recovery slows down.
 pub(crate) const EARLY_MAX: u32 = 5;
 
-const FIRST_PAUSE_MS: u64 = 10_000;
-const LONGEST_PAUSE_MS: u64 = 300_000;
-const LONGEST_DISPLACING_PAUSE_MS: u64 = 3_600_000;
-
 /// The pause before the next attempt to start something that has had this many pauses before.
 pub(crate) fn retry_pause_ms(earlier_pauses: u32) -> u64 {
-    (FIRST_PAUSE_MS << earlier_pauses.min(16)).min(LONGEST_PAUSE_MS)
-}
-
-/// Like `retry_pause_ms`, for an attempt that interrupts another service.
-pub(crate) fn displacing_pause_ms(earlier_pauses: u32) -> u64 {
-    (FIRST_PAUSE_MS << earlier_pauses.min(16)).clamp(LONGEST_PAUSE_MS, LONGEST_DISPLACING_PAUSE_MS)
+    const FIRST_MS: u64 = 10_000;
+    const LONGEST_MS: u64 = 300_000;
+    (FIRST_MS << earlier_pauses.min(16)).min(LONGEST_MS)
 }
 
 fn is_zero<T: Default + PartialEq>(count: &T) -> bool {

@@ -25,15 +25,13 @@ pub enum Feature {
     LateSuccessors,
     /// A service no longer returns after standby to a node that has been deleted.
     DeletedHomes,
-    /// The pause of a service keeps growing while it displaces other services for its retries.
-    DisplacingRetries,
 }
 
 impl Feature {
     /// The first protocol that has it.
     pub fn since(self) -> u8 {
         match self {
-            Self::UnsupportedNodes | Self::LateSuccessors | Self::DeletedHomes | Self::DisplacingRetries => 13,
+            Self::UnsupportedNodes | Self::LateSuccessors | Self::DeletedHomes => 13,
         }
     }
 

@@ -1,8 +1,7 @@
 //! A service that failed to start on every node, or keeps failing right after its start, is tried again: when a link or
 //! a connectivity target returns, and otherwise after growing pauses. A node that joins or leaves starts it as in RHEL 6 (`unpark`).
 
-use model::feature::Feature;
-use model::ids::{NodeId, ServiceName, Time};
+use model::ids::{NodeId, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::status::{FactKind, FactSeverity, Failure, Reason};
@@ -36,13 +35,6 @@ impl ServiceRecord {
         let seconds = pause_ms / 1000;
         let text = sentence!("Next attempt to start {service} in {seconds} s", service, seconds);
         step.fact(FactSeverity::Info, FactKind::ServiceWaits, text, None);
-    }
-
-    /// The service may displace others again. If its start fails again, the next pause is longer.
-    pub(crate) fn renew_claim(&mut self, step: &mut Step<'_>, reason: Reason) {
-        let retry = self.pause.retry;
-        self.settle(step, ServiceState::Stopped, reason);
-        self.pause.retry = retry;
     }
 
     pub(crate) fn is_paused_after_start(&self) -> bool {
@@ -81,14 +73,6 @@ impl ServiceRecord {
 }
 
 impl ReplicatedState {
-    /// Whether a decision that leaves the service stopped for this reason is that of `policy::retry`.
-    pub(crate) fn renews_claim(&self, name: &ServiceName, reason: &Reason) -> bool {
-        let is_waiting = |record: &ServiceRecord| record.state == ServiceState::Stopped && record.order.is_none();
-        self.supports(Feature::DisplacingRetries)
-            && matches!(reason, Reason::Excluded { .. })
-            && self.services.get(name).is_some_and(is_waiting)
-    }
-
     /// A possible cause has ended: every pause ends now. If a round is in progress and fails, the shortest pause
     /// follows it.
     pub(crate) fn retry_now(&mut self, at: Time) {

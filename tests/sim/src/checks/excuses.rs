@@ -47,6 +47,8 @@ pub enum Excuse {
     FailedStop,
     /// A server restarts quickly for longer than usual, because a request or another event has ended its pause.
     PauseEnded,
+    /// A service stays down because it has failed to start on a node, and a retry makes no other service give way.
+    RetryDisplacesNothing,
     /// As in RHEL 6, a request succeeds on another node, because the requested one could not run the service.
     Fallback,
     /// A new configuration has changed the targets of a service since its move was decided.

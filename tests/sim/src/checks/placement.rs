@@ -141,6 +141,10 @@ impl Sim {
                 && self.has_needed_copies(state, service, *id)
                 && !checker.is_crowded(service, *id)
                 && checker.lets_start(service, *id)
+                && !self.excuse(
+                    Excuse::RetryDisplacesNothing,
+                    record.round.tried.contains(id) && checker.shared(service, *id).is_some(),
+                )
         };
         let has_copy = |id: &&NodeId| service.database.is_none() || conf.copy_nodes(service).any(|it| it.id == **id);
         let nodes = Vec::from_iter(online.iter().filter(has_copy).copied().filter(could_run));
