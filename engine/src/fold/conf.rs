@@ -7,6 +7,7 @@ use model::agents::footprint::FootprintItem;
 use model::conf::changes::renames;
 use model::conf::services::start_order::start_order;
 use model::conf::types::Conf;
+use model::feature::Feature;
 use model::ids::{ConfVersion, NodeId, ServiceName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
@@ -64,7 +65,8 @@ impl ReplicatedState {
     }
 
     /// A node may have left or been lost since the offer was accepted. If it has not saved the new version, it
-    /// continues to take over services without fencing by the present one, so these must not change.
+    /// continues to take over services without fencing by the present one, so these must not change. A version that
+    /// removes it would leave no way to fence it.
     pub(crate) fn drop_offer_beside_unfenced_node(&mut self, conf: &Conf, folded: &mut FoldEffects) {
         let Some(offer) = &self.offer else { return };
         let is_saved_by_lost = self.lost.keys().all(|node| offer.stored_by.contains(node));
@@ -74,7 +76,8 @@ impl ReplicatedState {
         let Some(next) = model::conf::load_view(&offer.conf.text) else { return };
         let refusal = self
             .requires_fencing_beside_absent_node(conf, &next, &offer.stored_by)
-            .or_else(|| self.changes_unfenced_service(conf, &next).filter(|_| !is_saved_by_lost));
+            .or_else(|| self.changes_unfenced_service(conf, &next).filter(|_| !is_saved_by_lost))
+            .or_else(|| self.still_needed(&next, conf).filter(|_| self.supports(Feature::LateLosses)));
         if let Some((why, remedy)) = refusal {
             folded.offer_dropped = self.offer.take().map(|offer| (offer.conf, format!("{why}; {remedy}")));
         }

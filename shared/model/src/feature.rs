@@ -25,13 +25,15 @@ pub enum Feature {
     LateSuccessors,
     /// A service no longer returns after standby to a node that has been deleted.
     DeletedHomes,
+    /// A version that removes a node is dropped if that node is lost before the version is active.
+    LateLosses,
 }
 
 impl Feature {
     /// The first protocol that has it.
     pub fn since(self) -> u8 {
         match self {
-            Self::UnsupportedNodes | Self::LateSuccessors | Self::DeletedHomes => 13,
+            Self::UnsupportedNodes | Self::LateSuccessors | Self::DeletedHomes | Self::LateLosses => 13,
         }
     }
 
