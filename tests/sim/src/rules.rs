@@ -312,7 +312,7 @@ impl Sim {
             self.request(NodeId(1), command);
         }
         let (mut decided, mut since, until) = (before.decided, self.now, self.now + 40 * REST_MS);
-        let mut maintained = self.now;
+        let (mut maintained, mut has_waited) = (self.now, false);
         while self.violation.is_none() && self.now < since + REST_MS {
             self.step();
             // A move can free the only node for which an operator can accept a loss.
@@ -320,7 +320,9 @@ impl Sim {
                 let requests = self.asked.len();
                 self.maintain_database();
                 maintained = self.now;
-                since = if self.asked.len() == requests { since } else { self.now };
+                if self.asked.len() != requests && !std::mem::replace(&mut has_waited, true) {
+                    since = self.now;
+                }
             }
             let Some(state) = self.first_state() else { break };
             let is_busy = |it: &ServiceRecord| {

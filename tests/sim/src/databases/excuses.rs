@@ -27,6 +27,14 @@ pub(super) struct AcceptedLoss {
     pub(super) history: History,
     /// `RosterVersion::forced` of its roster.
     pub(super) forced: u64,
+    pub(super) lineage: u64,
+}
+
+impl AcceptedLoss {
+    /// A roster of another lineage may count as many accepted losses of its own.
+    fn is_recorded_in(&self, roster: &Roster) -> bool {
+        roster.version.forced > self.forced || (roster.version.forced == self.forced && roster.lineage == self.lineage)
+    }
 }
 
 impl Sim {
@@ -62,7 +70,7 @@ impl Sim {
         // Members of 0.6.0 choose the roster only once.
         let is_in_time = |node: &NodeId| state.supports(Feature::LateSuccessors) || reports.founders.contains(node);
         let mut rosters = state.members.keys().filter(|node| is_in_time(node)).filter_map(|it| reports.rosters.get(it));
-        let has_record = rosters.any(|roster| roster.as_ref().is_some_and(|it| it.version.forced >= loss.forced));
+        let has_record = rosters.any(|roster| roster.as_ref().is_some_and(|it| loss.is_recorded_in(it)));
         let server = self.databases.models.get_mut(name)?.servers.get_mut(&on)?;
         server.is_successor_unheard = history != loss.history && !has_record;
         Some(())

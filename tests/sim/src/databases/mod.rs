@@ -256,8 +256,12 @@ impl Sim {
             lines.append(&mut model.lines);
             if std::mem::take(&mut model.has_lost_as_accepted) {
                 has_lost_commits = true;
-                let forced = self.databases.rosters.get(&(id, name.clone())).map(|it| it.roster.version.forced);
-                model.accepted_loss = history.zip(forced).map(|(history, forced)| AcceptedLoss { history, forced });
+                let roster = self.databases.rosters.get(&(id, name.clone())).map(|it| &it.roster);
+                model.accepted_loss = history.zip(roster).map(|(history, roster)| AcceptedLoss {
+                    history,
+                    forced: roster.version.forced,
+                    lineage: roster.lineage,
+                });
             }
             has_returned |= std::mem::take(&mut model.has_returned_to_given_up);
             if self.databases.unrepaired.contains(&id)
