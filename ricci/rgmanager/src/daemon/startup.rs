@@ -2,7 +2,10 @@
 //!
 //! Called by `main`. If the daemon cannot start, the error says what to do. Makes no decisions about services.
 
+use std::path::Path;
+
 use engine::{ConfText, ExitReason, Incarnation, Intents};
+use model::conf::Severity;
 use model::conf::document::encoding::decode;
 use model::conf::types::Conf;
 use model::ids::NodeId;
@@ -64,7 +67,7 @@ fn reason(error: &StartError) -> Alarm {
 async fn serve(options: Options) -> Result<DaemonExit, StartError> {
     let files = Files::open(options.paths.clone());
     let boot = files.boot_id()?;
-    let conf = conf_on_disk(&files)?;
+    let conf = conf_on_disk(&files.paths().cluster_conf)?;
     let intents = intents_on_disk(&files)?;
     let conf_before = if intents.is_some() {
         files.text_before(&conf.digest).unwrap_or_else(|| conf.text.clone())
@@ -122,9 +125,18 @@ async fn serve(options: Options) -> Result<DaemonExit, StartError> {
     .await
 }
 
-fn conf_on_disk(files: &Files) -> Result<ConfText, StartError> {
-    let path = || files.paths().cluster_conf.clone();
-    let bytes = files.cluster_conf()?.ok_or_else(|| StartError::NoConf { path: path() })?;
+/// Fails if the next daemon could not start with this file. The other members would then fence the node.
+pub(super) fn require_usable_conf(file: &Path) -> Result<(), StartError> {
+    let loaded = model::conf::load(&conf_on_disk(file)?.text);
+    let fault = loaded.findings.iter().find(|finding| loaded.conf.is_none() && finding.severity == Severity::Error);
+    fault.map_or(Ok(()), |it| {
+        Err(StartError::ConfInvalid { line: it.place.line.to_string(), text: it.text.to_string() })
+    })
+}
+
+fn conf_on_disk(file: &Path) -> Result<ConfText, StartError> {
+    let path = || file.to_owned();
+    let bytes = machine::atomic_files::read(file)?.ok_or_else(|| StartError::NoConf { path: path() })?;
     let text = decode(&bytes).map_err(|source| StartError::ConfNotText { path: path(), source })?;
     // A text that is not a cluster.conf has no version; the engine refuses it with all findings.
     let version = model::conf::load_view(&text).map(|conf| conf.version).unwrap_or_default();

@@ -143,6 +143,22 @@ fn stop_or_reboot_during_a_reload_moves_the_service_without_fencing() {
 }
 
 #[test]
+fn reload_is_refused_while_the_configuration_is_unreadable() {
+    let cluster = &Cluster::boot(ClusterOptions::web(2)).unwrap();
+    cluster.formed().unwrap();
+    let before = daemon(cluster, 1);
+    sh(cluster, 1, "cp -p /etc/cluster/cluster.conf /root/good.conf");
+    for (count, damage) in [(1, "iconv -t UTF-32 /root/good.conf"), (2, "head -c 100 /root/good.conf")] {
+        sh(cluster, 1, &format!("{damage} >/etc/cluster/cluster.conf; systemctl reload rgmanager"));
+        let refusals = "echo =$(journalctl -u rgmanager | grep -c 'refusing the reload')=";
+        shows(cluster, 1, refusals, &format!("={count}="));
+        assert_eq!(daemon(cluster, 1), before);
+    }
+    sh(cluster, 1, &format!("cp /root/good.conf /etc/cluster/cluster.conf; {}", lab::cluster::RELOAD));
+    cluster.formed().unwrap();
+}
+
+#[test]
 fn other_node_reports_a_reboot_that_waits_for_a_frozen_service() {
     let cluster = Cluster::boot(ClusterOptions::web(2)).unwrap();
     owner_leaves(&cluster, || {

@@ -610,10 +610,13 @@ impl Driver {
                 self.leave();
             }
             LoopEvent::RestartWanted if self.shutdown.leaving.is_some() => {}
-            LoopEvent::RestartWanted => {
-                tracing::info!("SIGUSR2 received: restarting rgmanager; services keep running");
-                self.happen(Event::RestartRequested);
-            }
+            LoopEvent::RestartWanted => match super::startup::require_usable_conf(&self.options.paths.cluster_conf) {
+                Ok(()) => {
+                    tracing::info!("SIGUSR2 received: restarting rgmanager; services keep running");
+                    self.happen(Event::RestartRequested);
+                }
+                Err(error) => tracing::error!("refusing the reload: {}", model::chain(&error)),
+            },
             LoopEvent::Ignored => {}
         }
     }
