@@ -216,7 +216,7 @@ impl RuleChecker<'_> {
         group.iter().find(is_elsewhere).map(|other| format!("{other} is on another node"))
     }
 
-    fn shared(&self, service: &Service, node: NodeId) -> Option<String> {
+    pub(crate) fn shared(&self, service: &Service, node: NodeId) -> Option<String> {
         self.neighbours(service, node).first().map(|other| format!("{other} is there"))
     }
 
