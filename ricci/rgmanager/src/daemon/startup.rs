@@ -136,7 +136,7 @@ pub(super) fn require_usable_conf(file: &Path) -> Result<(), StartError> {
 
 fn conf_on_disk(file: &Path) -> Result<ConfText, StartError> {
     let path = || file.to_owned();
-    let bytes = machine::atomic_files::read(file)?.ok_or_else(|| StartError::NoConf { path: path() })?;
+    let bytes = node::conf::store::read(file)?.ok_or_else(|| StartError::NoConf { path: path() })?;
     let text = decode(&bytes).map_err(|source| StartError::ConfNotText { path: path(), source })?;
     // A text that is not a cluster.conf has no version; the engine refuses it with all findings.
     let version = model::conf::load_view(&text).map(|conf| conf.version).unwrap_or_default();
