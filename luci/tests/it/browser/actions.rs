@@ -828,7 +828,9 @@ impl ActionRun {
         let fake = Fake::new();
         let luci = TestApp::new().await;
         scene::cluster(&luci, &fake).await;
-        let judge = luci.login("judge", Role::Administrator).await;
+        let mut judge = luci.login("judge", Role::Administrator).await;
+        fake.write_passwords_into_conf();
+        judge.wait_for("/clusters/alpha/configure", "changed outside luci").await;
         let mut dave = luci.login("dave", Role::Viewer).await;
         dave.submit(
             "/account",
