@@ -58,12 +58,12 @@ Requires:       corosync >= 3.1
 Requires:       resource-agents
 Requires:       fence-agents-common
 Requires:       iproute
+Requires:       nftables
 Requires:       procps-ng
 Requires:       psmisc
 Requires:       rsync
 Recommends:     corosync-qdevice
 Recommends:     kmod
-Recommends:     nftables
 Recommends:     fence-virt
 ${Fence agents}
 

@@ -202,9 +202,15 @@ mod tests {
         }
         assert!(ask(witness, "--requires").contains("corosync-qnetd"));
         let requires = ask(node, "--requires");
-        for package in
-            ["corosync >= 3.1", "resource-agents", "fence-agents-common", "iproute", "procps-ng", "shadow-utils"]
-        {
+        for package in [
+            "corosync >= 3.1",
+            "resource-agents",
+            "fence-agents-common",
+            "iproute",
+            "nftables",
+            "procps-ng",
+            "shadow-utils",
+        ] {
             assert!(requires.contains(package), "{package}: {requires:?}");
         }
         assert!(ask(node, "--recommends").contains("fence-agents-ipmilan"));
