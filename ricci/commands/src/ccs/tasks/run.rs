@@ -175,8 +175,11 @@ fn run_elsewhere(nodes: &Nodes, journal: Journal<'_>, own: &NodeName) -> Result<
     })?;
     console::print(&hand_over::announcement(&id, own, &successor));
     runtime()?.block_on(async {
+        // The reboot closes the terminal, and ends this program with a signal. The task is not affected.
+        let _ignored = signal(SignalKind::hangup());
+        console::outlive_terminal();
         tokio::select! {
-            () = interruption() => Err(CcsError::new(format!("the task {id} continues on {successor}"))),
+            () = interruption() => Ok(format!("The task {id} continues on {successor}.\n")),
             end = Box::pin(hand_over::follow(nodes, &id, saved, &successor)) => Ok(end.map(|()| String::new())?),
         }
     })
