@@ -19,6 +19,7 @@ use tokio::time::timeout;
 
 use super::handlers;
 use crate::app::App;
+use crate::cluster::drill_connections::{keep_connections, kept_connections};
 use crate::cluster::survival::{accept_risk, fail_service, repeat_checks, survival};
 use crate::cluster::{clean_leaves, corosync_times, package_updates, peers, repair, tasks, witness};
 use crate::deleted_node;
@@ -226,6 +227,8 @@ pub(crate) fn table() -> Vec<Route> {
         route(calls::ACCEPT_RISK, "Accept a risk until a time, or withdraw that.", accept_risk).status(204),
         route(calls::REPEAT_CHECKS, "Repeat the checks of all members. False: they continue.", repeat_checks),
         route(calls::FAIL_SERVICE, "Make a service of this node fail, for a drill.", fail_service),
+        route(calls::KEEP_CONNECTIONS, "Keep a connection to these services open, for a drill.", keep_connections),
+        route(calls::KEPT_CONNECTIONS, "When the clients of those connections worked again.", kept_connections),
         route(calls::FORGET_CLUSTER, "Remove this node from its cluster.", handlers::leave_cluster).status(204),
         route(calls::FENCE_KEY, "The fence_xvm key.", handlers::fence_key),
         route(calls::PUT_FENCE_KEY, "Save the fence_xvm key.", handlers::put_fence_key).status(204),

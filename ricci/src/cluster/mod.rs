@@ -5,6 +5,7 @@ pub(crate) mod clean_leaves;
 pub(crate) mod conf;
 pub(crate) mod corosync_key;
 pub(crate) mod corosync_times;
+pub(crate) mod drill_connections;
 mod operations;
 pub(crate) mod other_cluster;
 pub(crate) mod package_updates;

@@ -213,6 +213,7 @@ async fn the_openapi_document_has_every_path() {
         path::RISKS,
         path::TRIALS,
         path::FAIL_SERVICE,
+        path::DRILL_CONNECTIONS,
         path::SECRETS,
         path::SECRET,
         path::CLUSTER,

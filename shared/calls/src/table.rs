@@ -164,6 +164,8 @@ pub const ACCEPT_RISK: Call<status::risks::AcceptedRisk, ()> = Call::new(Post, p
 pub const REPEAT_CHECKS: Call<(), bool> =
     Call::new(Post, path::TRIALS).server_timeout_s(10).ability("repeat its readiness checks");
 pub const FAIL_SERVICE: Call<api::FailService, Answer> = Call::new(Post, path::FAIL_SERVICE);
+pub const KEEP_CONNECTIONS: Call<api::KeepConnections, api::KeptConnections> = Call::new(Put, path::DRILL_CONNECTIONS);
+pub const KEPT_CONNECTIONS: Call<(), api::KeptConnections> = Call::new(Get, path::DRILL_CONNECTIONS);
 /// It disables up to four units, and systemd reloads its files for each.
 pub const FORGET_CLUSTER: Call<(), ()> =
     Call::new(Delete, path::CLUSTER).server_timeout_s(4 * WITH_SYSTEMD_S).tolerate_stalls();

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use backend::ids::ClusterId;
 use backend::repo::accounts::users::Role;
 use backend::repo::health::drills::{
-    Drill, DrillClients, DrillEffect, DrillReport, DrillResult, DrillService, DrillTarget,
+    Drill, DrillClients, DrillConnection, DrillEffect, DrillReport, DrillResult, DrillService, DrillTarget,
 };
 use model::ids::ServiceName;
 use model::status::Command;
@@ -72,6 +72,7 @@ pub(crate) fn sample(cluster: ClusterId) -> Drill {
         before: "node1".into(),
         predicted: DrillEffect::Starts { node: "node2".into() },
         started_ms: (observed != DrillEffect::StaysDown).then_some(4_200),
+        connection: (observed != DrillEffect::StaysDown).then_some(DrillConnection::WorkedAgain { after_ms: 4_500 }),
         observed: Some(observed),
         clients,
     };

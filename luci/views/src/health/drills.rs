@@ -5,7 +5,7 @@ use backend::clock::{now_ms, seconds};
 use backend::incidents::Incident;
 use backend::language::filters;
 use backend::repo::health::drills::{
-    Drill, DrillClients, DrillEffect, DrillReport, DrillResult, DrillService, DrillTarget,
+    Drill, DrillClients, DrillConnection, DrillEffect, DrillReport, DrillResult, DrillService, DrillTarget,
 };
 use backend::repo::tasks::{Step, StepState};
 use model::sentence;
@@ -69,6 +69,17 @@ fn clients(clients: &DrillClients) -> Text {
     .into()
 }
 
+fn connection(connection: &DrillConnection) -> Option<Text> {
+    let text = match connection {
+        DrillConnection::Open { .. } => return None,
+        DrillConnection::WorkedAgain { after_ms } => {
+            sentence!("a connected client worked again after {time}", time = seconds(*after_ms))
+        }
+        DrillConnection::Stuck => sentence!("a connected client still waits for an answer"),
+    };
+    Some(text.into())
+}
+
 /// One service of a drill.
 #[derive(Debug)]
 pub struct DrillRow {
@@ -80,6 +91,8 @@ pub struct DrillRow {
     pub differs: bool,
     pub started: Text,
     pub clients: Text,
+    /// The client that was connected before the failure.
+    pub connection: Option<Text>,
 }
 
 impl DrillRow {
@@ -92,6 +105,7 @@ impl DrillRow {
             differs: service.observed.is_some() && !service.is_as_predicted(),
             started: service.started_ms.map_or_else(|| "–".into(), seconds),
             clients: clients(&service.clients),
+            connection: service.connection.as_ref().and_then(connection),
         }
     }
 }

@@ -13,7 +13,7 @@ use model::sentence;
 use model::sentence::Text;
 use procedures::clusters::{leave, witness};
 use procedures::databases::{add, restore};
-use procedures::drills::{self, DrillClients, DrillEffect, DrillReport, DrillService};
+use procedures::drills::{self, DrillClients, DrillConnection, DrillEffect, DrillReport, DrillService};
 use procedures::{Failure, NoteKey, Plan, SavedTask, StepRecord, folders, templates};
 
 use super::command_line::options::Options;
@@ -197,7 +197,17 @@ fn observation(report: &DrillReport) -> String {
             DrillClients::NotServed { cause } => format!("; clients get no answer: {cause}"),
             _ => String::new(),
         };
-        Some(format!("Observed: {} {observed}{started}{clients}.\n", service.name.bare()))
+        let name = service.name.bare();
+        let connected = match service.connection {
+            Some(DrillConnection::WorkedAgain { after_ms }) => {
+                format!("A client that was connected to {name} worked again after {}.\n", seconds(after_ms))
+            }
+            Some(DrillConnection::Stuck) => {
+                format!("A client that was connected to {name} still waits for an answer.\n")
+            }
+            Some(DrillConnection::Open { .. }) | None => String::new(),
+        };
+        Some(format!("Observed: {name} {observed}{started}{clients}.\n{connected}"))
     });
     detected.into_iter().chain(lines).collect()
 }

@@ -8,6 +8,7 @@ mod mysql;
 mod postgresql;
 mod program;
 pub mod tls;
+mod waiting;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -25,6 +26,7 @@ use tokio::time::timeout;
 
 pub use self::database_login::SaltedPassword;
 pub use self::mysql::Session as MysqlSession;
+pub use self::waiting::WaitingClient;
 
 /// Longest line of an answer.
 const LINE_BYTES_MAX: u64 = 16 * 1024;

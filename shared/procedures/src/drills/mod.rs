@@ -1,6 +1,7 @@
 //! A drill: causes a failure, observes the recovery, waits for the node, and restores the placement. The failure is
 //! caused at most once, and only while the administrator expects it. A step that fails ends the drill.
 
+mod connections;
 mod observe;
 mod prediction;
 pub mod rehearsal;
@@ -30,7 +31,9 @@ use crate::runner::procedure::{Preconditions, Procedure, Risk, Stage, called};
 use crate::runner::task::{NoteKey, RequestState};
 
 pub use prediction::{obstacle, predict};
-pub use report::{DrillClients, DrillEffect, DrillRecord, DrillReport, DrillResult, DrillService, DrillTarget};
+pub use report::{
+    DrillClients, DrillConnection, DrillEffect, DrillRecord, DrillReport, DrillResult, DrillService, DrillTarget,
+};
 
 /// Timeout for the detection and the recovery, and for one move; a database can be slow to stop and start.
 const RECOVERY_WAIT: Duration = Duration::from_secs(600);
@@ -76,7 +79,8 @@ impl Drill {
         if ctx.is_resumed {
             return Err(Failure::refused("the drill was interrupted before it caused the failure; start a new drill"));
         }
-        let report = self.predict_again(ctx.cluster).await?;
+        let mut report = self.predict_again(ctx.cluster).await?;
+        connections::open(ctx.cluster, &mut report).await;
         let record = DrillRecord { caused_at: Some(ctx.cluster.now_ms()), result: DrillResult::Running, report };
         ctx.keep(NoteKey::Drill, &record).await?;
         let service = match &record.report.target {
@@ -216,9 +220,16 @@ impl Run<'_> {
                 }
             }));
         }
+        let mut services = course.services;
+        connections::measure(self.ctx, &self.record, &mut services).await?;
+        let keeper = connections::keeper(&self.record.report).cloned();
         self.record.report.detected_ms = course.detected_ms;
-        self.record.report.services = course.services;
-        self.ctx.keep(NoteKey::Drill, &self.record).await
+        self.record.report.services = services;
+        self.ctx.keep(NoteKey::Drill, &self.record).await?;
+        if let Some(node) = keeper {
+            connections::close(self.ctx.cluster, &node).await;
+        }
+        Ok(())
     }
 
     async fn await_node(self) -> Result<()> {

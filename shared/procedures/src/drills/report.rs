@@ -79,6 +79,21 @@ pub struct DrillService {
     /// From the failure until the service was started again.
     pub started_ms: Option<i64>,
     pub clients: DrillClients,
+    /// Absent if no client was connected before the failure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connection: Option<DrillConnection>,
+}
+
+/// What happened to a client that was connected before the failure, and waited for an answer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "state", rename_all = "kebab-case")]
+pub enum DrillConnection {
+    /// This node keeps the connection, and the recovery has not ended.
+    Open { node: NodeName },
+    /// From the failure until the client had noticed it, connected again, and got an answer.
+    WorkedAgain { after_ms: i64 },
+    /// The service is started, but the client still waits.
+    Stuck,
 }
 
 /// What a failure does to a service.
@@ -109,7 +124,9 @@ pub enum DrillClients {
 impl DrillService {
     /// Whether the service did what was predicted, and its clients are served if it runs.
     pub fn is_as_predicted(&self) -> bool {
-        self.observed.as_ref() == Some(&self.predicted) && !matches!(self.clients, DrillClients::NotServed { .. })
+        self.observed.as_ref() == Some(&self.predicted)
+            && !matches!(self.clients, DrillClients::NotServed { .. })
+            && self.connection != Some(DrillConnection::Stuck)
     }
 }
 
@@ -146,5 +163,6 @@ pub(super) fn unobserved(service: &ServiceStatus, before: &NodeName, predicted: 
         observed: None,
         started_ms: None,
         clients: if service.checks.is_empty() { DrillClients::NoCheck } else { DrillClients::NotMeasured },
+        connection: None,
     }
 }

@@ -1,6 +1,8 @@
-//! What a drill says while it waits.
+//! What a drill says while it waits, and what it reports.
 
-use procedures::drills::DrillTarget;
+use procedures::drills::{DrillConnection, DrillRecord, DrillResult, DrillTarget};
+use procedures::{NoteKey, Task as _};
+use serde_json::json;
 
 use crate::fake::{Fake, Job};
 use crate::faults::{carry_through, owner, with_database};
@@ -18,4 +20,17 @@ fn drill_names_the_copy_that_it_waits_for() {
     assert_eq!(waits.count(), 1, "{said:?}");
     assert!(said.iter().any(|text| text == "moving web back to n1"), "{said:?}");
     assert_eq!(owner(&fake.world(), "db"), "n1");
+}
+
+#[test]
+fn drill_is_not_as_predicted_while_a_connected_client_waits() {
+    for (worked_at, expected) in [(Some(u32::MAX), DrillResult::AsPredicted), (None, DrillResult::Different)] {
+        let fake = Fake::new(crate::faults::three());
+        fake.world().connections = json!({ "services": { "service:web": worked_at } });
+        let job = Job::new(&fake, "task", fake.drill(&DrillTarget::Node("n1".into())));
+        assert!(carry_through(&fake, &job));
+        let record: DrillRecord = serde_json::from_value(fake.get(job.note(NoteKey::Drill)).unwrap()).unwrap();
+        let has_worked = matches!(record.report.services[0].connection, Some(DrillConnection::WorkedAgain { .. }));
+        assert_eq!((has_worked, record.result), (worked_at.is_some(), expected));
+    }
 }

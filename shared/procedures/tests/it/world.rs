@@ -110,6 +110,8 @@ pub(crate) struct World {
     pub(crate) colleague: Option<fn(&World) -> bool>,
     /// Gives each service a client check, and says whether it passes on a node.
     pub(crate) serves: Option<fn(&World, &str) -> bool>,
+    /// What a node reports of the connections that it keeps for a drill.
+    pub(crate) connections: Value,
     /// Against the prediction, no node takes the services of a node in standby.
     pub(crate) loses_successor: bool,
     /// The services that wait for that reason.
@@ -169,6 +171,7 @@ impl World {
             more_storage: |_, _| {},
             colleague: None,
             serves: None,
+            connections: json!({}),
             loses_successor: false,
             stranded: Vec::new(),
             last_owners: BTreeMap::new(),
@@ -471,6 +474,7 @@ impl World {
             () if is(calls::READ_PROJECT.spec) => to_json(applications::project(name)),
             () if is(calls::INSPECT_APPLICATION.spec) => json!({ "is_attached": true, "store": {} }),
             () if is(calls::INSPECT_SERVER.spec) => to_json(server()),
+            () if is(calls::KEEP_CONNECTIONS.spec) || is(calls::KEPT_CONNECTIONS.spec) => self.connections.clone(),
             () if is(calls::PROPOSE_FILES.spec) => json!({ "paths": ["/etc/web"], "except": [] }),
             () if is(calls::COMPARE_FILES.spec) => crate::service_files::compare(self, name, &body(exchange)),
             () if is(calls::FILES_STEP.spec) => crate::service_files::step(self, name, body(exchange))?,

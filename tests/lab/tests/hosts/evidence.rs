@@ -216,7 +216,7 @@ fn tasks_of_ccs_are_known_to_the_cluster_and_a_drill_returns_the_primary() {
 
     let drill = format!("{ccs} -i --rundrill node=node{primary}");
     let done = cluster.lab.exec_within(6 * SOON, Endpoint::Host(other), &["sh", "-c", &drill]).unwrap();
-    assert!(done.ok(), "{done:?}");
+    assert!(done.ok() && done.stdout.contains("A client that was connected to db worked again"), "{done:?}");
     assert_eq!(db.healthy().unwrap(), primary);
     no_problem(cluster);
 

@@ -7,7 +7,9 @@ use crate::clock;
 use crate::ids::ClusterId;
 use crate::repo::{Repo, Result, from_json, to_json};
 
-pub use procedures::drills::{DrillClients, DrillEffect, DrillReport, DrillResult, DrillService, DrillTarget};
+pub use procedures::drills::{
+    DrillClients, DrillConnection, DrillEffect, DrillReport, DrillResult, DrillService, DrillTarget,
+};
 
 /// The number of reports that are kept for each cluster.
 pub const DRILLS_MAX: i64 = 100;

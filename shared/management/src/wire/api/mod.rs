@@ -129,6 +129,7 @@ pub mod path {
     /// POST `managers::Revocation`.
     pub const REVOCATIONS: &str = "/v1/revocations";
     /// POST `FailService` → `model::status::Answer`. Only the owner of the service accepts it.
+    pub const DRILL_CONNECTIONS: &str = "/v1/drills/connections";
     pub const FAIL_SERVICE: &str = "/v1/drills/fail-service";
     /// DELETE: remove the node from its cluster; refused while the cluster is running on it.
     pub const CLUSTER: &str = "/v1/cluster";
@@ -681,6 +682,20 @@ pub enum ProblemCode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailService {
     pub service: model::ids::ServiceName,
+}
+
+/// The services to which a node keeps a connection during a drill. It closes its earlier connections.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+pub struct KeepConnections {
+    pub services: Vec<model::ids::ServiceName>,
+}
+
+/// The services to which the node has connected, each with the time at which that client worked again. `null`: it has
+/// not noticed a failure, or has had no answer since.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct KeptConnections {
+    pub services: std::collections::BTreeMap<model::ids::ServiceName, Option<model::ids::Time>>,
 }
 
 /// What a step did, for the administrator.
