@@ -26,6 +26,7 @@ pub(super) async fn of_units(server: &Server) -> Result<Profile, ApiError> {
         description: server.main().description.clone(),
         parts: server.permanent_units().skip(1).map(|unit| unit.id.clone()).collect(),
         outsiders: Box::pin(server.outsiders(&mut Bus::default())).await?,
+        is_listening: server.is_listening().await,
         ..Profile::default()
     })
 }

@@ -18,6 +18,7 @@ mod peer_answers;
 mod releases;
 mod reviews;
 mod served;
+mod spares;
 mod standby;
 mod steps;
 

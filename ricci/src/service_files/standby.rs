@@ -1,4 +1,4 @@
-//! Fetches the version of another node, writes it, tests it, and goes back if it fails here. Nothing is reloaded.
+//! Fetches the version of another node, writes it, tests it, and goes back if it fails here. Only `spares` reload.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ use super::context::{Context, ScanHistory, lock};
 use super::local::replica::{IncomingVersion, Replica};
 use super::local::rules::Conflict;
 use super::peer::{Offer, Question};
-use super::served;
+use super::{served, spares};
 
 /// Each attempt puts the files in place for the time of their test.
 const RETRY: Duration = Duration::from_secs(60);
@@ -74,6 +74,7 @@ pub(super) async fn take(ctx: &Context, taking: IncomingVersion, adopts: bool) -
     }
     lock(&ctx.kept.reviews).note_copy(&taking);
     tracing::info!("took version {id} of the files of {}: {files}", ctx.name);
+    Box::pin(spares::reload(ctx)).await;
     Ok(())
 }
 

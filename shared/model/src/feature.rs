@@ -27,13 +27,19 @@ pub enum Feature {
     DeletedHomes,
     /// A version that removes a node is dropped if that node is lost before the version is active.
     LateLosses,
+    /// The attribute `overlap` of a service.
+    ServiceOverlap,
 }
 
 impl Feature {
     /// The first protocol that has it.
     pub fn since(self) -> u8 {
         match self {
-            Self::UnsupportedNodes | Self::LateSuccessors | Self::DeletedHomes | Self::LateLosses => 13,
+            Self::UnsupportedNodes
+            | Self::LateSuccessors
+            | Self::DeletedHomes
+            | Self::LateLosses
+            | Self::ServiceOverlap => 13,
         }
     }
 
@@ -63,7 +69,11 @@ pub struct Requirement {
     is_used: fn(&Conf) -> bool,
 }
 
-const REQUIREMENTS: &[Requirement] = &[];
+const REQUIREMENTS: &[Requirement] = &[Requirement {
+    attribute: "overlap",
+    feature: Feature::ServiceOverlap,
+    is_used: |conf| conf.services.iter().any(|service| service.overlap.is_some()),
+}];
 
 /// The first attribute of a configuration that a member with this protocol lacks.
 pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {

@@ -9,6 +9,7 @@ use backend::repo::clusters::Cluster;
 use management::setup::databases;
 use model::conf::check::services::data;
 use model::conf::edit::{AttributeChanges, Edit, ResourceSpec, ServiceSpec, apply_all};
+use model::conf::services::overlap::{OVERLAP, Overlap};
 use model::conf::services::without_fencing::REQUIRE_FENCING;
 use model::ids::ServiceName;
 use model::sentence;
@@ -36,10 +37,12 @@ fn service_attributes(fields: &Fields) -> Result<AttributeChanges, AppError> {
     let needs: Vec<String> =
         fields.all("needs").iter().map(|name| ServiceName::parse(name).bare().to_owned()).collect();
     let list = |name: &str| Some(fields.all(name).join(", ")).filter(|names| !names.is_empty());
+    let overlap = Overlap::usual(fields.checked("skips_fencing"));
     let mut changes = AttributeChanges::from([
         ("autostart".to_owned(), (!fields.checked("autostart")).then(|| "0".to_owned())),
         ("exclusive".to_owned(), fields.checked("exclusive").then(|| "1".to_owned())),
         (REQUIRE_FENCING.to_owned(), fields.checked("skips_fencing").then(|| "0".to_owned())),
+        (OVERLAP.to_owned(), fields.checked(OVERLAP).then(|| overlap.name().to_owned())),
         ("domain".to_owned(), fields.optional("domain")),
         ("recovery".to_owned(), recovery),
         ("max_restarts".to_owned(), max_restarts.map(|max| max.to_string())),
@@ -66,6 +69,7 @@ fn sent_form(fields: &Fields, known: &WorkingConf) -> ServiceForm {
         autostart: fields.checked("autostart"),
         exclusive: fields.checked("exclusive"),
         skips_fencing: fields.checked("skips_fencing"),
+        overlaps: fields.checked(OVERLAP),
         domain: text("domain"),
         recovery: text("recovery"),
         max_restarts: text("max_restarts"),
@@ -208,6 +212,10 @@ pub(crate) async fn edit(
             // The checkbox cannot show a priority.
             if fields.checked("exclusive") && stored.is_some_and(|it| it.exclusive > 1) {
                 attributes.remove("exclusive");
+            }
+            // Nor can the checkbox for overlap show the difference between move and always.
+            if stored.and_then(|it| it.overlap).is_some_and(|it| (it != Overlap::No) == fields.checked(OVERLAP)) {
+                attributes.remove(OVERLAP);
             }
             Ok(vec![Edit::SetService { name: name.clone(), attributes, resources: None }])
         };

@@ -8,6 +8,7 @@ use backend::app::services::templates::{
 };
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
+use model::conf::services::overlap::{OVERLAP, Overlap};
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::Text;
@@ -85,6 +86,7 @@ async fn page(
         data,
         files,
         units: Vec::new(),
+        overlaps: template.has_back_ends().then(|| fields.checked(OVERLAP)),
         more,
         base: known.base(),
         cluster: known.cluster.name,
@@ -150,6 +152,7 @@ fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<ServiceFromTempl
         joined(fields.checked("sync-settings").then(|| PROPOSED.to_owned()), fields.optional("a-program-files"));
     // Without the box, the node alone selects the proposed files.
     let has_source = files.is_some() || !fields.checked("data");
+    let skips_fencing = fields.text("a-ip-require-fencing") == "0";
     Ok(ServiceFromTemplate {
         template,
         name: fields.text("name").to_owned(),
@@ -175,7 +178,8 @@ fn wanted(template: ServiceTemplate, fields: &Fields) -> Result<ServiceFromTempl
         target: fields.optional("a-client-target"),
         options: fields.optional("a-client-options"),
         xmlfile: fields.optional("a-vm-xmlfile"),
-        require_fencing: (fields.text("a-ip-require-fencing") == "0").then_some(false),
+        require_fencing: skips_fencing.then_some(false),
+        overlap: fields.checked(OVERLAP).then(|| Overlap::usual(skips_fencing)),
         gateway: fields.optional("a-ip-gateway"),
         accept: false,
         is_from_console: true,

@@ -257,7 +257,13 @@ async fn form_offers_what_the_nodes_have_and_reads_its_boxes() {
 
     let web =
         [("template", "nginx"), ("name", "shop"), ("a-ip-address", "10。0。0。6/255.255.255.0"), ("save", "preview")];
-    let boxes = [("data", "local"), ("a-fs-size", "1G"), ("further-unit", "php-fpm.service"), ("sync-settings", "on")];
+    let boxes = [
+        ("data", "local"),
+        ("a-fs-size", "1G"),
+        ("further-unit", "php-fpm.service"),
+        ("sync-settings", "on"),
+        ("overlap", "on"),
+    ];
     let fields = [&web[..], &boxes].concat();
     let asked = stage.review(&fields).await.body;
     let place = |part: &str| asked.find(part).expect(part);
@@ -266,7 +272,7 @@ async fn form_offers_what_the_nodes_have_and_reads_its_boxes() {
     let task = stage.create_from_template(&[&fields[..], &[("a-program-files-from", "node2")]].concat()).await;
     stage.browser.wait_for(&task, "data-test=\"task-done\"").await;
     let conf = stage.conf("node1");
-    for part in ["files=\"/etc/apache2\"", "unit=\"php-fpm.service\"", "address=\"10.0.0.6/24\""] {
+    for part in ["files=\"/etc/apache2\"", "unit=\"php-fpm.service\"", "address=\"10.0.0.6/24\"", "overlap=\"move\""] {
         assert!(conf.contains(part) && !conf.contains("<fs "), "{part}: {conf}");
     }
 }

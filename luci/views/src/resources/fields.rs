@@ -55,6 +55,7 @@ const LABELS: &[(&str, &str)] = &[
     ("host", "NFS/CIFS server"),
     ("export", "Export path"),
     ("vg_name", "Volume group name"),
+    ("wait_until_listening", "Wait until it accepts connections"),
     ("lv_name", "Logical volume name"),
     ("listen_address", "Listen address"),
     ("target", "Clients"),

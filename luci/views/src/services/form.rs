@@ -3,6 +3,7 @@
 use askama::Template;
 use backend::language::filters;
 use model::conf::edit::Attributes;
+use model::conf::services::overlap::{self, Overlap};
 use model::conf::types::{Conf, Recovery, Service};
 use model::sentence::Text;
 
@@ -20,6 +21,10 @@ pub struct ServiceForm {
     pub skips_fencing: bool,
     /// Why the stored service cannot have that.
     pub needs_fencing_because: Option<Text>,
+    /// `overlap` is `move` or `always`.
+    pub overlaps: bool,
+    /// Why that has no effect on the stored service.
+    pub overlap_obstacle: Option<Text>,
     pub domain: String,
     pub recovery: String,
     pub max_restarts: String,
@@ -70,6 +75,7 @@ impl ServiceForm {
             ("autostart", flag(self.autostart), flag(other.autostart)),
             ("exclusive", flag(self.exclusive), flag(other.exclusive)),
             ("require_fencing", flag(!self.skips_fencing), flag(!other.skips_fencing)),
+            ("overlap", flag(self.overlaps), flag(other.overlaps)),
             ("domain", self.domain.clone(), other.domain.clone()),
             ("recovery", self.recovery.clone(), other.recovery.clone()),
             ("max_restarts", self.max_restarts.clone(), other.max_restarts.clone()),
@@ -93,6 +99,8 @@ impl ServiceForm {
             exclusive: false,
             skips_fencing: false,
             needs_fencing_because: None,
+            overlaps: false,
+            overlap_obstacle: None,
             domain: String::new(),
             recovery: "relocate".into(),
             max_restarts: String::new(),
@@ -127,6 +135,8 @@ impl ServiceForm {
                 .why_fencing_is_required(service)
                 .filter(|_| !service.skips_fencing)
                 .map(Text::from),
+            overlaps: service.overlap.is_some_and(|it| it != Overlap::No) && overlap::obstacle(service).is_none(),
+            overlap_obstacle: overlap::obstacle(service).map(Text::from),
             domain: service.domain.as_ref().map_or_else(String::new, ToString::to_string),
             recovery: service.recovery.name().into(),
             max_restarts: text("max_restarts"),

@@ -283,6 +283,8 @@ pub struct ServiceTemplatePage {
     pub data: Option<DataChoice>,
     pub files: Option<FilesChoice>,
     pub units: Vec<UnitChoice>,
+    /// `None`: the template does not offer it.
+    pub overlaps: Option<bool>,
     pub more: Vec<Field>,
     pub base: String,
     pub errors: FormErrors,

@@ -8,6 +8,7 @@
 mod boot;
 mod bus;
 mod launch;
+mod listening;
 mod names;
 pub mod notify;
 mod reloads;

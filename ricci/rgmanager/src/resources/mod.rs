@@ -7,6 +7,7 @@ pub mod file_system_check;
 pub mod kernel_events;
 mod migration;
 pub(crate) mod mounts;
+pub(crate) mod nonlocal_bind;
 pub mod orphaned_agents;
 pub mod output;
 mod overlooked_processes;

@@ -130,6 +130,8 @@ pub struct Profile {
     pub outsiders: Vec<String>,
     /// The best one for a client check first.
     pub ports: Vec<Port>,
+    /// It accepts connections on a TCP port or a Unix socket.
+    pub is_listening: bool,
     /// Where it keeps data; the most likely folder first.
     pub folders: Vec<DataDirectory>,
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::mapping::{self, Runner};
 use super::packaged_units;
-use crate::conf::services::overlap::overlapping;
+use crate::conf::services::overlap::{Overlap, overlapping};
 use crate::conf::services::start_order::start_order;
 use crate::conf::types::{Conf, Resource, Service};
 use crate::ids::ServiceName;
@@ -20,6 +20,8 @@ pub const GUARD_STARTS: &str = "guard_starts";
 pub const ALLOW_LEFTOVERS: &str = "allow_leftovers";
 /// The attribute of a service whose server has no storage of the cluster on purpose.
 pub const LOCAL_DATA: &str = "local_data";
+/// The attribute of a unit whose start lasts until it accepts connections.
+pub const WAIT_UNTIL_LISTENING: &str = "wait_until_listening";
 
 /// A unit that cluster.conf names, or that starts the same server as one of its agents.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,7 +32,7 @@ pub struct ConfiguredServer {
     /// `false`: an agent starts the server, and the cluster never starts this unit.
     pub is_resource: bool,
     pub services: Vec<ServiceName>,
-    /// It never runs on a node that does not own its service.
+    /// It runs only on the owner of its service, and with `overlap="move"` during a planned move.
     pub can_be_guarded: bool,
     pub is_guarded: bool,
 }
@@ -56,6 +58,17 @@ pub fn unit_of(resource: &Resource) -> Option<String> {
     unit_and_script(resource).map(|(unit, _)| unit)
 }
 
+/// Whether the unit starts jobs: a timer, or a watch on a path.
+pub fn is_schedule(unit: &str) -> bool {
+    matches!(unit.rsplit_once('.'), Some((_, "timer" | "path")))
+}
+
+/// Whether this is the unit of nginx, Apache or HAProxy.
+pub fn is_web_server(unit: &str) -> bool {
+    let name = unit.strip_suffix(".service").unwrap_or(unit);
+    matches!(name.split('@').next(), Some("nginx" | "apache2" | "httpd" | "haproxy"))
+}
+
 pub fn units_of(service: &Service) -> Vec<String> {
     start_order(service).into_iter().filter_map(unit_of).collect()
 }
@@ -79,7 +92,9 @@ fn collect(conf: &Conf, is_resource: bool, units: UnitsOf) -> BTreeMap<String, C
     for service in &conf.services {
         let overlapping_units = Vec::from_iter(start_order(&overlapping(service)).into_iter().flat_map(units));
         for (unit, script) in start_order(service).into_iter().flat_map(units) {
-            let has_one_node = !service.copies && overlapping_units.iter().all(|(other, _)| *other != unit);
+            let is_shared = overlapping_units.iter().any(|(other, _)| *other == unit);
+            let has_one_node =
+                !service.copies && (!is_shared || (service.overlap == Some(Overlap::Move) && !service.promotes()));
             let services = Vec::new();
             // Both flags stay true only if they hold for every service of the unit.
             let new = ConfiguredServer { unit, script, is_resource, services, can_be_guarded: true, is_guarded: true };

@@ -375,6 +375,13 @@ const SERVICE: &[Attribute] = &[
     )
     .default("1"),
     attribute(
+        "overlap",
+        Values::Words(&["no", "move", "always"]),
+        "With \"move\", a planned move starts the service's servers on the new node before they stop on the old \
+             node. With \"always\", they run on all nodes, ready for a failover. It has no effect on a service \
+             with storage.",
+    ),
+    attribute(
         "allow_leftovers",
         Values::OnOff("1", "0"),
         "With 1, the cluster does not kill processes that are left over after the service has stopped.",

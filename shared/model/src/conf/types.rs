@@ -14,6 +14,7 @@ use super::cluster::qdevice::Qdevice;
 use super::index::Index;
 use super::services::client_checks::ClientCheck;
 use super::services::databases::Database;
+use super::services::overlap::Overlap;
 use super::services::placement::{ApartRule, ServiceRules, Size};
 use super::services::{prerequisites, service_files};
 use crate::agents::footprint::ServiceConflicts;
@@ -334,6 +335,9 @@ pub struct Service {
     /// `require_fencing="0"`: it fails over as soon as its addresses no longer answer (`services::without_fencing`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_fencing: bool,
+    /// `overlap`. The resources of `tree` have the resulting marks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overlap: Option<Overlap>,
     /// `files` and `files_except`.
     #[serde(default, skip_serializing_if = "service_files::FileSet::is_empty")]
     pub files: service_files::FileSet,
@@ -481,6 +485,7 @@ impl Service {
             allows_leftovers: false,
             keeps_local_data: false,
             skips_fencing: false,
+            overlap: None,
             files: service_files::FileSet::default(),
             targets: None,
             copies: false,

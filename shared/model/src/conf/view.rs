@@ -13,6 +13,7 @@ use super::document::{Document, ElementId};
 use super::duration::{atoi, parse_duration_ms};
 use super::finding::{ConfLocation, Finding, Severity};
 use super::index::Index;
+use super::services::overlap::{OVERLAP, Overlap};
 use super::services::placement::{self, APART, PREFER, REQUIRE, ServiceRules, Size, TOGETHER};
 use super::services::service_files::{EXCEPT, FILES, FileSet};
 use super::services::without_fencing::{REQUIRE_FENCING, START_ALONE_AFTER};
@@ -398,6 +399,7 @@ impl Reader<'_> {
         };
         let copies = kind == "service" && attribute("copies").is_some_and(|text| text.eq_ignore_ascii_case("all"));
         let instance = attribute("instance").filter(|instance| kind == "service" && *instance != name.bare());
+        let first_resource = self.resources.len();
         let mut tree = if kind == "vm" {
             vec![self.read_guest(element, &name, &attributes)]
         } else {
@@ -421,7 +423,7 @@ impl Reader<'_> {
         let depend = names("depend");
         let after = names("after");
         let [require, prefer] = [REQUIRE, PREFER].map(|kind| placement::conditions(self.document, element, kind));
-        Some(Service {
+        let mut service = Service {
             instance: instance.map(|instance| ServiceName::from(format!("service:{instance}"))),
             keeps_local_data: attribute(LOCAL_DATA).is_some_and(is_true),
             tags: tags::read(attribute("tags").unwrap_or_default()),
@@ -444,6 +446,7 @@ impl Reader<'_> {
             // Any other word keeps the fencing.
             skips_fencing: attribute(REQUIRE_FENCING)
                 .is_some_and(|text| matches!(text.trim().to_ascii_lowercase().as_str(), "0" | "no" | "off" | "false")),
+            overlap: attribute(OVERLAP).and_then(Overlap::parse),
             files: attribute(FILES)
                 .map(|paths| FileSet::read(paths, attribute(EXCEPT).unwrap_or_default()))
                 .unwrap_or_default(),
@@ -459,7 +462,16 @@ impl Reader<'_> {
             rules: ServiceRules { after, require, prefer, demand: Size::read(attribute) },
             name,
             tree,
-        })
+        };
+        overlap::mark_servers(&mut service, &self.without_overlap(first_resource));
+        Some(service)
+    }
+
+    /// The resources from this position on that have `__overlap="no"`.
+    fn without_overlap(&self, first: usize) -> Vec<&ResourceName> {
+        let marked =
+            self.resources[first..].iter().filter(|it| self.document.attribute(it.element, "__overlap").is_some());
+        marked.filter(|it| !it.resource.isolation.overlaps).map(|it| &it.resource.name).collect()
     }
 
     /// A virtual machine is a service whose one resource is the guest itself.

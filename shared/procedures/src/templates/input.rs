@@ -6,10 +6,11 @@ use std::net::IpAddr;
 use management::formats::addresses;
 use management::wire::servers::{Account, Server};
 use model::agents::footprint::parse_address;
-use model::agents::servers::{GUARD_STARTS, LOCAL_DATA};
+use model::agents::servers::{GUARD_STARTS, LOCAL_DATA, WAIT_UNTIL_LISTENING, is_schedule, is_web_server};
 use model::conf::edit::{Attributes, ResourceSpec, ServiceSpec};
 use model::conf::secrets::sealed;
 use model::conf::services::client_checks::{self, CheckKind};
+use model::conf::services::overlap::{OVERLAP, Overlap};
 use model::conf::services::without_fencing::REQUIRE_FENCING;
 use model::ids::{NodeName, ServiceName};
 use model::sentence::Sentence;
@@ -80,6 +81,11 @@ impl ServiceTemplate {
 
     pub fn parse(id: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|template| template.id() == id)
+    }
+
+    /// Whether the server may be the front of an application, and need no storage.
+    pub fn has_back_ends(self) -> bool {
+        matches!(self, Self::Apache | Self::Nginx | Self::Script | Self::Systemd)
     }
 
     fn check(self, port: u16) -> CheckKind {
@@ -155,6 +161,10 @@ pub struct ServiceFromTemplate {
     /// `false`: the service fails over without fencing. Only for a service without shared data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub require_fencing: Option<bool>,
+    /// When the servers may run on several nodes. Default for nginx, Apache and HAProxy without data or further units:
+    /// `always` without fencing, `move` with it. Otherwise `no`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overlap: Option<Overlap>,
     /// Without fencing: the address of the first connectivity target, or `none`. Default: the gateway of the nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<String>,
@@ -177,6 +187,8 @@ pub(super) struct ResolvedValues {
     /// What the running server answers on that port.
     pub(super) check: Option<CheckKind>,
     pub(super) further_units: Vec<String>,
+    /// The units that accept connections while they run.
+    pub(super) listening_units: Vec<String>,
     pub(super) is_guarded: bool,
     pub(super) keeps_local_data: bool,
     pub(super) account: Option<Account>,
@@ -306,15 +318,8 @@ impl ServiceFromTemplate {
             ];
             resources.push(resource("fs", &mount, self.export(found)));
         }
-        let program = match self.template {
-            ServiceTemplate::Nfs => None,
-            ServiceTemplate::Script => {
-                Some(resource("script", &[("name", name), ("file", &given(&self.file))], Vec::new()))
-            }
-            _ => Some(resource("systemd", &[("name", name), ("unit", &found.unit)], Vec::new())),
-        };
-        let further = found.further_units.iter().map(|unit| resource("systemd", &[("unit", unit)], Vec::new()));
-        resources.extend(with_address(self, program.into_iter().chain(further).collect()));
+        resources.extend(with_address(self, self.programs(found)));
+        own.extend(attributes(&[(OVERLAP, self.overlap.filter(|it| *it != Overlap::No).map_or("", Overlap::name))]));
         own.extend(attributes(&[(GUARD_STARTS, if found.is_guarded { "1" } else { "" })]));
         own.extend(attributes(&[(LOCAL_DATA, if found.keeps_local_data { "1" } else { "" })]));
         own.extend(attributes(&[(REQUIRE_FENCING, if self.skips_fencing() { "0" } else { "" })]));
@@ -322,6 +327,43 @@ impl ServiceFromTemplate {
         let first = found.port.map(|port| (found.check.unwrap_or(self.template.check(port)), port));
         resources.extend(super::checks::of_page(self, first));
         ServiceSpec { name: ServiceName::from(format!("service:{name}")), attributes: own, resources }
+    }
+
+    /// The server and the further units, in the order of their start. Back ends start first and stop last. The further
+    /// units of a database or file server use that server, and so do timers and a web server.
+    fn programs(&self, found: &ResolvedValues) -> Vec<ResourceSpec> {
+        let has_back_ends = self.template.has_back_ends();
+        let (back_ends, users): (Vec<_>, Vec<_>) =
+            found.further_units.iter().partition(|unit| has_back_ends && !is_schedule(unit) && !is_web_server(unit));
+        let back_end = |unit: &String| {
+            let waits = if found.listening_units.contains(unit) { "1" } else { "" };
+            resource("systemd", &[("unit", unit), (WAIT_UNTIL_LISTENING, waits)], Vec::new())
+        };
+        let mut programs = Vec::from_iter(back_ends.into_iter().map(back_end));
+        let name = ("name", self.name.as_str());
+        match self.template {
+            ServiceTemplate::Nfs => {}
+            ServiceTemplate::Script => {
+                let script =
+                    resource("script", &[name, ("file", self.file.as_deref().unwrap_or_default())], Vec::new());
+                // A script would start before the units beside it.
+                match programs.last_mut() {
+                    Some(last) => last.children.push(script),
+                    None => programs.push(script),
+                }
+            }
+            _ => {
+                let is_back_end = has_back_ends && users.iter().any(|unit| is_web_server(unit));
+                let waits = if is_back_end && found.listening_units.contains(&found.unit) { "1" } else { "" };
+                programs.push(resource(
+                    "systemd",
+                    &[name, ("unit", &found.unit), (WAIT_UNTIL_LISTENING, waits)],
+                    Vec::new(),
+                ));
+            }
+        }
+        programs.extend(users.into_iter().map(|unit| resource("systemd", &[("unit", unit)], Vec::new())));
+        programs
     }
 
     fn export(&self, found: &ResolvedValues) -> Vec<ResourceSpec> {

@@ -6,6 +6,7 @@ mod cloud;
 mod files;
 pub mod findings;
 mod input;
+mod overlap;
 mod replicated;
 mod review;
 mod running;
@@ -130,9 +131,10 @@ fn subject(wanted: &ServiceFromTemplate) -> InspectServer {
 /// Checks a new service against the nodes and the configuration `text`. Changes nothing.
 pub async fn review(cluster: &dyn Cluster, wanted: &ServiceFromTemplate, text: &str) -> Result<Review> {
     let entered = wanted;
-    let wanted = &replicated::with_device(wanted)?;
+    let wanted = &overlap::with_default(cluster, replicated::with_device(wanted)?).await;
     let assumed = wanted.service(&wanted.assumed());
     check_entries(wanted, &assumed)?;
+    overlap::check(wanted, text, &assumed)?;
     without_fencing::check(wanted, text, &assumed)?;
     let hosts = nodes_of(&with_service(text, &assumed)?, std::slice::from_ref(&assumed.name));
     if let Some(node) = wanted.source.as_ref().filter(|node| !hosts.contains(node)) {

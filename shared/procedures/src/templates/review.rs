@@ -9,6 +9,7 @@ use management::setup::folders::{Layout, state_text};
 use management::setup::review::{Finding, error};
 use management::wire::servers::{Account, Login, Profile, Program, ServerFacts, Settings, Setup};
 use model::conf::edit::ServiceSpec;
+use model::conf::services::overlap::OVERLAP;
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::{Sentence, Text};
@@ -104,6 +105,7 @@ impl Review {
             ("Its other units", profile.parts.join(", ")),
             ("Ports", profile.ports_text()),
             ("Client check", self.check.clone().unwrap_or_default()),
+            ("Overlap", self.creation.service.attributes.get(OVERLAP).cloned().unwrap_or_default()),
             ("Data folders", profile.folders_text()),
             ("Files suggested for synchronization (not copied)", self.proposed_files.join(", ")),
         ];
@@ -141,6 +143,8 @@ fn resolve(wanted: &ServiceFromTemplate, hosts: &[RespondingNode<'_>], unique: u
     let real_name =
         |unit: String| facts().find_map(|facts| Some(facts.units.get(&unit)?.0.name.clone())).unwrap_or(unit);
     found.further_units = distinct(wanted.further_units().into_iter().map(real_name).filter(|it| *it != found.unit));
+    let listening = facts().flat_map(ServerFacts::profiles).filter(|profile| profile.is_listening);
+    found.listening_units = distinct(listening.map(|profile| profile.unit.clone()));
     let is_supported = !hosts.is_empty() && facts().all(|facts| facts.profile.is_some());
     found.is_guarded = is_supported && wanted.template != ServiceTemplate::Nfs;
     // The checks have required consent, unless the data is on a network file system.

@@ -15,5 +15,6 @@ mod previews;
 #[path = "../../../../tests/sample.rs"]
 mod sample;
 mod service_files;
+mod templates;
 mod volumes;
 mod world;

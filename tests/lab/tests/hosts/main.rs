@@ -5,6 +5,7 @@ mod admission;
 mod advice;
 mod alarms;
 mod ansible;
+mod back_ends;
 mod backup_upkeep;
 mod backups;
 mod chaos;

@@ -13,14 +13,14 @@ use crate::advice::{SOON, shows};
 pub(crate) const SITE: &str = "/etc/nginx/conf.d/site.conf";
 const PROBLEMS: &str = "clustat --problems --try";
 
-fn sh(cluster: &Cluster, host: usize, line: &str) -> String {
+pub(crate) fn sh(cluster: &Cluster, host: usize, line: &str) -> String {
     let done =
         cluster.lab.exec_within(5 * SOON, Endpoint::Host(host), &["env", "HOME=/root", "sh", "-ec", line]).unwrap();
     assert!(done.ok(), "{line} on node{host}: {}{}\n{}", done.stdout, done.stderr, cluster.log(host));
     done.stdout + &done.stderr
 }
 
-fn boot(packages: &[&str]) -> Cluster {
+pub(crate) fn boot(packages: &[&str]) -> Cluster {
     let options = ClusterOptions { rm: String::new(), token_ms: 10_000, ..ClusterOptions::web(2) };
     let cluster =
         Cluster::boot_named(options, |hosts| LabOptions::hosts(hosts).with_archives(packages).unwrap()).unwrap();
@@ -34,7 +34,7 @@ fn boot(packages: &[&str]) -> Cluster {
     cluster
 }
 
-fn add_web(options: &str) -> String {
+pub(crate) fn add_web(options: &str) -> String {
     format!("ccs -h node1 -p westos --addfromtemplate web template=nginx address={SERVICE_ADDRESS}/24 {options}")
 }
 

@@ -1,6 +1,7 @@
 //! The commands of `ccs` that run a procedure: each turns its words into a plan, and `run` does the rest.
 
 use management::setup::databases::NewDatabase;
+use model::conf::services::overlap::Overlap;
 use model::ids::{NodeName, ServiceName};
 use procedures::clusters::leave::DestroyCluster;
 use procedures::clusters::maintenance::Maintenance;
@@ -164,6 +165,10 @@ fn wanted(name: &str, words: &[String]) -> Result<ServiceFromTemplate, CcsError>
                 .into(),
             "require_fencing" => model::conf::cluster::watchdog::parse_switch(value.trim())
                 .ok_or_else(|| CcsError::usage("require_fencing= must be 1 or 0"))?
+                .into(),
+            "overlap" => Overlap::parse(&value)
+                .ok_or_else(|| CcsError::usage("overlap= must be move, always or no"))?
+                .name()
                 .into(),
             "template" | "cloud" => value.to_lowercase().into(),
             _ => value.into(),

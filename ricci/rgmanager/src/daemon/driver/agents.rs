@@ -13,9 +13,9 @@ use super::drill::DRILL_RUN;
 use crate::resources::agents::Runs;
 use crate::resources::kernel_events::Notice;
 use crate::resources::output::cause::{CAUSE_BYTES_MAX, cause};
-use crate::resources::plan;
 use crate::resources::run::{self, OCF_SUCCESS, RunResult};
 use crate::resources::timeouts::Times;
+use crate::resources::{nonlocal_bind, plan};
 use crate::without_fencing;
 
 /// Size limit of an agent's output, which is logged and, after a failure, sent to all members. The engine keeps 2,000
@@ -74,6 +74,12 @@ impl Driver {
     pub(super) fn start_run(&mut self, id: RunId, run: &Run) -> Result<(), RunResult> {
         let is_probe = !self.agents.probed;
         self.permit_run(run);
+        if run.operation == engine::Operation::Start
+            && self.options.places.sets_addresses
+            && let Some(service) = self.conf.model.as_ref().and_then(|conf| conf.service(&run.service))
+        {
+            nonlocal_bind::allow_for(service, &run.resource);
+        }
         if run.operation == engine::Operation::Monitor {
             let name = Notice { service: run.service.clone(), resource: run.resource.name.clone() };
             self.lost_addresses.note_check(id, &name);

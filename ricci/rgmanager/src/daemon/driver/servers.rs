@@ -26,6 +26,8 @@ pub(super) struct ServerState {
     pub(super) units: BTreeMap<ServiceName, Vec<String>>,
     /// The units of disabled services, which an administrator may start.
     free: BTreeSet<String>,
+    /// The services of which this node has started an overlapping resource. They need their permits before they arrive.
+    prepared: BTreeSet<ServiceName>,
     /// With `allow_leftovers`. A deleted service stays here, because its stop is yet to come.
     pub(super) with_leftovers: BTreeSet<ServiceName>,
     may_guard: bool,
@@ -72,8 +74,10 @@ impl Driver {
         let state = &mut self.servers;
         let own = unit_of(&run.resource);
         if run.operation == Operation::Stop {
+            state.prepared.remove(&run.service);
             return own.iter().for_each(|unit| permits::revoke(&state.permits, unit));
         }
+        state.prepared.extend(run.resource.isolation.overlaps.then(|| run.service.clone()));
         for unit in state.units.get(&run.service).into_iter().flatten().chain(&own) {
             state.free.remove(unit);
             permits::grant(&state.permits, unit);
@@ -104,7 +108,9 @@ impl Driver {
         self.strays.note_free(&state.free);
         let granted = permits::granted(&state.permits);
         (&running | &state.free).difference(&granted).for_each(|unit| permits::grant(&state.permits, unit));
-        granted.difference(&(&owned | &state.free)).for_each(|unit| permits::revoke(&state.permits, unit));
+        let mut permitted = &owned | &state.free;
+        permitted.extend(state.prepared.iter().filter_map(|service| state.units.get(service)).flatten().cloned());
+        granted.difference(&permitted).for_each(|unit| permits::revoke(&state.permits, unit));
         let may_guard = self.engine.replicated().is_some();
         if std::mem::replace(&mut state.may_guard, may_guard) != may_guard
             && let Some(conf) = &self.conf.model

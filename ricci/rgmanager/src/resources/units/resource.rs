@@ -10,6 +10,7 @@ use machine::process::{self, ProcessResult, Program, Termination, essentials};
 use machine::systemd::{
     ANSWER_WAIT, Bus, BusError, Connections, Server, Transition, Unit, groups_instances, sync_journal, systemctl,
 };
+use model::agents::servers::WAIT_UNTIL_LISTENING;
 use model::ids::ServiceName;
 use model::sentence::Sentence;
 use tokio::sync::watch;
@@ -149,7 +150,26 @@ impl<'a> Resource<'a> {
         Box::pin(self.start_main(&server, verb)).await?;
         self.start_beside(&Vec::from_iter(others.into_iter().filter(|id| !main.triggers.iter().any(|it| it == id))))
             .await;
-        Box::pin(self.started()).await
+        Box::pin(self.started()).await?;
+        Box::pin(self.listening()).await
+    }
+
+    /// With `wait_until_listening`, the next resource starts only when it can connect to this server.
+    async fn listening(&mut self) -> StepOutcome {
+        if self.spec.parameters.get(WAIT_UNTIL_LISTENING).is_none_or(|waits| waits != "true") {
+            return Ok(());
+        }
+        loop {
+            let server = self.read().await?;
+            if server.is_listening().await {
+                return Ok(());
+            }
+            if let Liveness::Dead(unit) = judge(&server, &self.record) {
+                return Err(exited(OCF_ERR_GENERIC, &self.with_log(unit, &unit.cause(), ANSWER_WAIT).await));
+            }
+            let state = format!("{EXIT_REASON}{} does not listen on any port or socket", self.name);
+            self.pause(server.main().start_limit.or(Some(planned_work::LIMIT)), &state).await?;
+        }
     }
 
     /// `started` waits for them, and judges the result.

@@ -155,7 +155,16 @@ pub const KINDS: &[ResourceKind] = &[
         title: "Systemd unit",
         runs: Runs::SystemdByUnit,
         primary_instead: Some("unit"),
-        attributes: &[NAME, composed("unit").required().unique().example("nginx.service")],
+        attributes: &[
+            NAME,
+            composed("unit").required().unique().example("nginx.service"),
+            attribute("wait_until_listening", AttributeMapping::Truth("wait_until_listening"))
+                .effect(
+                    "The start lasts until the unit listens on a TCP port or a Unix socket, so that the next \
+                     resource can connect to it.",
+                )
+                .reloads(),
+        ],
         ..BASE
     },
     ResourceKind {

@@ -264,6 +264,7 @@ fn service_attributes(service: &Service) -> Attributes {
         ("allow_leftovers", service.allows_leftovers.then(|| "1".to_owned())),
         ("local_data", service.keeps_local_data.then(|| "1".to_owned())),
         ("require_fencing", service.skips_fencing.then(|| "0".to_owned())),
+        ("overlap", service.overlap.map(|overlap| overlap.name().to_owned())),
         ("files", service_files::write_paths(&service.files.paths)),
         ("files_except", service_files::write_paths(&service.files.except)),
         ("targets", service.targets.as_ref().map(|targets| targets.join(","))),

@@ -107,6 +107,7 @@ pub fn check_successor(old: &Conf, new: &LoadedConf) -> Vec<Finding> {
     }
     findings.extend(check_new_tags(Some(old), new));
     findings.extend(check_restores(old, new));
+    findings.extend(services::overlap::check_changes(old, new));
     findings.extend(check_new_fence_logins(Some(old), new));
     findings
 }

@@ -1,11 +1,118 @@
 //! The resources of a service that can run on several nodes at once, as `__overlap` marks them: for a planned move, or
-//! always. With `copies="all"`, every resource of the service is marked.
+//! always. The attribute `overlap` of a service marks its servers. With `copies="all"`, every resource is marked.
 //!
 //! Used by the engine, which starts them on the other nodes first, and by the check of cluster.conf. An address, a disk
 //! or a virtual machine never overlaps, even if it is marked.
 
+use std::net::IpAddr;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::probe_port;
+use super::start_order::start_order;
 use crate::agents::footprint::{FootprintItem, cloud_address, things};
+use crate::agents::servers::{is_schedule, unit_of};
 use crate::conf::types::{Conf, Resource, Service};
+use crate::ids::ResourceName;
+use crate::sentence;
+use crate::sentence::Sentence;
+
+/// The attribute of a service.
+pub const OVERLAP: &str = "overlap";
+
+/// When the servers of a service may run on several nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Overlap {
+    No,
+    /// During a planned move.
+    Move,
+    Always,
+}
+
+impl Overlap {
+    /// The keyword in cluster.conf.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::No => "no",
+            Self::Move => "move",
+            Self::Always => "always",
+        }
+    }
+
+    pub fn parse(text: &str) -> Option<Self> {
+        [Self::No, Self::Move, Self::Always].into_iter().find(|it| it.name().eq_ignore_ascii_case(text.trim()))
+    }
+
+    /// The value for a service that may overlap. Without fencing, its servers can run twice in any case.
+    pub fn usual(skips_fencing: bool) -> Self {
+        if skips_fencing { Self::Always } else { Self::Move }
+    }
+}
+
+fn agent(resource: &Resource) -> Option<&str> {
+    resource.attributes.get("type").filter(|_| resource.kind == "ocf").map(String::as_str)
+}
+
+fn is_server(resource: &Resource) -> bool {
+    match resource.kind.as_str() {
+        "systemd" => {
+            unit_of(resource).is_some_and(|unit| !is_schedule(&unit) && unit.rsplit('.').next() != Some("mount"))
+        }
+        "script" | "apache" => true,
+        _ => matches!(agent(resource), Some("apache" | "haproxy" | "nginx" | "tomcat")),
+    }
+}
+
+/// Whether the servers can run on a node before this resource is there: an address, a timer, or the link of a cron job.
+fn can_follow(resource: &Resource) -> bool {
+    matches!(resource.kind.as_str(), "ip" | probe_port::ELEMENT)
+        || cloud_address(resource).is_some()
+        || agent(resource) == Some("symlink")
+        || unit_of(resource).is_some_and(|unit| is_schedule(&unit))
+}
+
+/// Why the attribute `overlap` has no effect on the service, as a clause. A server must not start without its data.
+pub fn obstacle(service: &Service) -> Option<Sentence> {
+    if service.database.is_some() {
+        return Some(sentence!("it is a replicated database"));
+    }
+    start_order(service).into_iter().find_map(|resource| {
+        let name = &resource.name;
+        if is_server(resource) {
+            return None;
+        }
+        if !can_follow(resource) {
+            return Some(sentence!("its servers may need {name}, which runs on one node only", name));
+        }
+        let server = resource.children.iter().find(|child| is_server(child))?;
+        Some(sentence!("{server} is nested in {name}, which runs on one node only", server = server.name, name))
+    })
+}
+
+/// Replaces the marks of the resources according to the attribute `overlap`. `excepted` have `__overlap="no"`.
+pub(in crate::conf) fn mark_servers(service: &mut Service, excepted: &[&ResourceName]) {
+    fn mark(resources: &mut [Resource], overlap: Overlap, excepted: &[&ResourceName]) {
+        for resource in resources {
+            let own = if is_server(resource) && !excepted.contains(&&resource.name) { overlap } else { Overlap::No };
+            resource.isolation.overlaps = own != Overlap::No;
+            resource.isolation.always_ready = own == Overlap::Always;
+            mark(&mut resource.children, own, excepted);
+        }
+    }
+    // The copies of these services have marks of their own.
+    let Some(overlap) = service.overlap.filter(|_| !service.copies && !service.promotes()) else { return };
+    let overlap = if obstacle(service).is_some() { Overlap::No } else { overlap };
+    mark(&mut service.tree, overlap, excepted);
+}
+
+/// The floating IP addresses, which an overlapping server may bind before they arrive.
+pub fn addresses(service: &Service) -> Vec<IpAddr> {
+    let address = |thing| if let FootprintItem::Address(address) = thing { Some(address) } else { None };
+    start_order(service).into_iter().flat_map(things).filter_map(address).collect()
+}
 
 /// The service with only the resources that can run on two nodes. Children of other resources are omitted too.
 pub fn overlapping(service: &Service) -> Service {
@@ -76,7 +183,31 @@ pub fn can_overlap(resource: &Resource) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::conf::services::start_order;
+
+    #[test]
+    fn attribute_of_the_service_marks_its_servers_unless_they_need_data() {
+        let marked = |overlap: &str, more: &str| {
+            let text = format!(
+                "<cluster name='c' config_version='1'><rm><service name='s' overlap='{overlap}'>\
+                 <ip address='10.0.0.1'/><systemd unit='app' __overlap='always'/><systemd unit='nginx'/>{more}\
+                 </service></rm></cluster>"
+            );
+            let service = crate::conf::load_view(&text).unwrap().services.remove(0);
+            [overlapping(&service).tree.len(), always_ready(&service).tree.len()]
+        };
+        for (overlap, more, expected) in [
+            ("", "", [1, 1]),
+            ("no", "", [0, 0]),
+            ("move", "", [2, 0]),
+            ("Always", "", [2, 2]),
+            ("always", "<systemd unit='report.timer'/><probe port='8008'/>", [2, 2]),
+            ("always", "<systemd unit='worker' __overlap='no'/>", [2, 2]),
+            ("always", "<fs name='f' device='/dev/sda1' mountpoint='/www'/>", [0, 0]),
+            ("move", "<ip address='10.0.0.2'><systemd unit='api'/></ip>", [0, 0]),
+        ] {
+            assert_eq!(marked(overlap, more), expected, "{overlap} {more}");
+        }
+    }
 
     fn names(inside: &str) -> Vec<String> {
         let text = format!(
@@ -86,7 +217,7 @@ mod tests {
         let service = crate::conf::load(&text).conf.unwrap().services.remove(0);
         let part = overlapping(&service);
         assert_eq!(has_overlap(&service), !part.tree.is_empty());
-        start_order::start_order(&part).into_iter().map(|resource| resource.name.0.clone()).collect()
+        start_order(&part).into_iter().map(|resource| resource.name.0.clone()).collect()
     }
 
     #[test]

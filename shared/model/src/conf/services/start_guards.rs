@@ -103,6 +103,8 @@ mod tests {
             (plain.clone(), &conf("name='www' instance='web'", UNIT), false),
             (String::new(), &conf("name='web' guard_starts='0'", UNIT), false),
             (String::new(), &conf("name='web' copies='all'", UNIT), false),
+            (String::new(), &conf("name='web' overlap='move'", UNIT), true),
+            (String::new(), &conf("name='web' overlap='always'", UNIT), false),
         ] {
             assert_eq!(!guarded(&present, next).is_empty(), is_guarded, "{present} {next}");
         }

@@ -29,7 +29,7 @@ pub(super) const SERVICES: Topic = Topic {
         long_value("syncfiles", "SERVICE", SERVICE, "have the settings of a service synchronized to all nodes")
             .then("[OPTIONS]")
             .about(
-                "The files are copied from one node to all others without reloading any server, and each node \
+                "The files are copied from one node to all others without reloading the active server, and each node \
                      keeps a backup of the files that are replaced. From then on, changes on the node that runs \
                      the service are copied to the failover nodes automatically.",
             )
@@ -49,7 +49,7 @@ pub(super) const SERVICES: Topic = Topic {
             .then("OPTIONS")
             .about("A virtual machine is vm:NAME. An empty value removes an option.")
             .keys(Keys::Element("/cluster/rm/service"))
-            .examples(&["web recovery=relocate"]),
+            .examples(&["web recovery=relocate", "web overlap=move"]),
         long_value("renameservice", "SERVICE", SERVICE, "rename a service without stopping it")
             .then("NEWNAME")
             .about("Services that depend on it follow.")
@@ -182,11 +182,13 @@ const ADDFROMTEMPLATE: &[Key] = &[
     key("source", "NODE", "Its data is copied.").by_default("the node on which the server runs"),
     key("local", "DIR,...", "Directories whose data may stay on each node."),
     key("require_fencing", "1|0", "0: fail over without fencing. Only without shared data.").by_default("1"),
+    key("overlap", "move|always|no", "Run the servers on two nodes during a move, or always. Only without data.")
+        .by_default("for nginx, Apache or HAProxy alone: move, or always without fencing"),
     key("gateway", "ADDRESS|none", "Without fencing: the first connectivity target.")
         .by_default("the gateway of the nodes"),
     key("domain", "DOMAIN", "The failover domain.").by_default("all nodes"),
     key("unit", "UNIT", "Required for systemd. For a server, it selects one of several instances."),
-    key("units", "UNIT,...", "Additional units that run with the server, such as PHP-FPM or a timer."),
+    key("units", "UNIT,...", "Additional units, such as PHP-FPM or a timer. Back ends start before the server."),
     key("files", "PATH,...", "Files to synchronize; proposed selects the server's.").by_default("none"),
     key("files_from", "NODE", "Use its files. Required if the nodes have different settings."),
     key("file", "PATH", "Required for script: the init script."),

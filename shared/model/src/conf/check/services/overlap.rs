@@ -2,13 +2,86 @@
 
 use std::collections::BTreeMap;
 
+use super::copies::located;
 use crate::conf::check::{Context, Rule};
 use crate::conf::document::ElementId;
-use crate::conf::services::overlap::{can_overlap, is_only_ready, shares_nodes};
-use crate::conf::types::Resource;
+use crate::conf::finding::{Finding, Severity};
+use crate::conf::services::overlap::{
+    OVERLAP, Overlap, can_overlap, is_only_ready, obstacle, overlapping, shares_nodes,
+};
+use crate::conf::services::placement::service_elements;
+use crate::conf::services::start_order::start_order;
+use crate::conf::types::{Conf, Resource, Service};
+use crate::conf::{LoadedConf, view};
 use crate::sentence;
 
-pub(in crate::conf::check) const RULES: &[Rule] = &[check_overlap, check_always_ready];
+pub(in crate::conf::check) const RULES: &[Rule] = &[check_values, check_overlap, check_always_ready];
+
+fn check_values(ctx: &mut Context<'_>) {
+    for (element, service) in located(ctx) {
+        if let Some(value) = ctx.text(element, OVERLAP).filter(|_| service.overlap.is_none()) {
+            let text = sentence!("{name}=\"{value}\" is treated as {taken}", name = OVERLAP, value, taken = "no");
+            ctx.warning(
+                "value-misread",
+                ctx.document.attribute_place(element, OVERLAP),
+                text,
+                "use always, move or no",
+            );
+        }
+    }
+}
+
+/// Refuses a new `overlap` that would have no effect, and a further server that would overlap although nobody has
+/// decided that. It is no rule of `load`, so that a service that overlaps by default can get storage.
+pub(in crate::conf::check) fn check_changes(old: &Conf, new: &LoadedConf) -> Vec<Finding> {
+    let Some(conf) = &new.conf else { return Vec::new() };
+    let overlaps = |service: &&Service| service.overlap.is_some_and(|it| it != Overlap::No) && !service.copies;
+    let mut findings = Vec::new();
+    for (element, name) in service_elements(&new.document) {
+        let Some(service) = conf.service(&name).filter(overlaps) else { continue };
+        match (
+            old.service_by_instance(service.instance()).filter(|it| it.overlap == service.overlap),
+            obstacle(service),
+        ) {
+            (Some(earlier), _) => findings.extend(added_server(earlier, service, new)),
+            (None, Some(why)) => {
+                let text = sentence!("{name} cannot run on two nodes at once: {why}", name = name.bare(), why);
+                let place = new.document.attribute_place(element, OVERLAP);
+                findings.push(Finding::new(
+                    "overlap-impossible",
+                    Severity::Error,
+                    place,
+                    text,
+                    sentence!("set overlap to no"),
+                ));
+            }
+            (None, None) => {}
+        }
+    }
+    findings
+}
+
+fn added_server(earlier: &Service, service: &Service, new: &LoadedConf) -> Option<Finding> {
+    let (before, now) = (overlapping(earlier), overlapping(service));
+    let (before, mut added) = (start_order(&before), start_order(&now));
+    if before.is_empty() || added.len() <= before.len() {
+        return None;
+    }
+    added.retain(|resource| start_order(earlier).iter().all(|known| known.name != resource.name));
+    let undecided = view::read_located(&new.document).resources.into_iter().find(|it| {
+        it.service == service.name
+            && !it.resource.isolation.overlaps
+            && added.iter().any(|resource| resource.name == it.resource.name)
+    })?;
+    let text = sentence!(
+        "{name} would run on two nodes at once, because {service} has the attribute overlap",
+        name = undecided.resource.name,
+        service = service.name.bare()
+    );
+    let hint = sentence!("add __overlap=move to the resource to allow that, or __overlap=no to keep it on one node");
+    let place = new.document.attribute_place(undecided.element, "__overlap");
+    Some(Finding::new("overlap-undecided", Severity::Error, place, text, hint))
+}
 
 /// Reports marks that have no effect: the resource can run on only one node, or depends on a resource that moves last.
 fn check_overlap(ctx: &mut Context<'_>) {
@@ -94,6 +167,31 @@ fn check_always_ready(ctx: &mut Context<'_>) {
 
 #[cfg(test)]
 mod tests {
+    use crate::conf::{check_successor, load};
+
+    #[test]
+    fn overlap_is_refused_where_it_has_no_effect_or_would_double_a_new_server() {
+        let conf = |version: u8, (overlap, more): (&str, &str)| {
+            load(&format!(
+                "<cluster name='c' config_version='{version}'><rm><service name='s' overlap='{overlap}'>\
+                 <ip address='10.0.0.1'/><systemd unit='nginx'/>{more}</service></rm></cluster>"
+            ))
+        };
+        let (disk, worker) = ("<fs name='f' device='/dev/sda1' mountpoint='/www'/>", "<systemd unit='worker'/>");
+        for (old, new, expected) in [
+            (("", disk), ("move", disk), "overlap-impossible"),
+            (("move", ""), ("move", disk), ""),
+            (("", worker), ("move", worker), ""),
+            (("move", ""), ("move", worker), "overlap-undecided"),
+            (("move", ""), ("move", "<systemd unit='worker' __overlap='move'/>"), ""),
+            (("move", ""), ("move", "<systemd unit='worker' __overlap='no'/>"), ""),
+            (("move", ""), ("move", "<systemd unit='worker.timer'/>"), ""),
+        ] {
+            let findings = check_successor(&conf(1, old).conf.unwrap(), &conf(2, new));
+            assert_eq!(String::from_iter(findings.into_iter().map(|it| it.rule)), expected, "{old:?} {new:?}");
+        }
+    }
+
     /// The findings for a service with these attributes and resources.
     fn texts(attributes: &str, inside: &str) -> Vec<String> {
         let text = format!(
