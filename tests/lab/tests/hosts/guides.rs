@@ -59,6 +59,7 @@ guides! {
     upgrades,
     walkthrough,
     watchdog,
+    web_application,
     without_fencing,
     witness,
 }
