@@ -16,8 +16,7 @@ const ENABLE_IPV6: &str = "echo 0 >/proc/sys/net/ipv6/conf/eth0/disable_ipv6";
 const INSTALL: &str = r#"mkdir /srv/app; echo v1 >/srv/app/release
 cat >/srv/app/app.py <<END
 import http.server, socket, time
-page = (open('/srv/app/release').read().strip() + '-' + socket.gethostname() + '
-').encode()
+page = (open('/srv/app/release').read().strip() + '-' + socket.gethostname()).encode()
 class Page(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.send_response(200)
@@ -26,10 +25,7 @@ class Page(http.server.BaseHTTPRequestHandler):
 time.sleep(2)
 http.server.ThreadingHTTPServer(('127.0.0.1', 8000), Page).serve_forever()
 END
-printf '[Service]
-ExecStart=/usr/bin/python3 /srv/app/app.py
-StandardError=null
-' >/etc/systemd/system/app.service
+printf '[Service]\nExecStart=/usr/bin/python3 /srv/app/app.py\nStandardError=null\n' >/etc/systemd/system/app.service
 echo 'server { listen 80; location / { proxy_pass http://127.0.0.1:8000; } }' >/etc/nginx/sites-available/default
 systemctl daemon-reload"#;
 
