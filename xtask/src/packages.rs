@@ -80,6 +80,8 @@ const HOSTS: &[&str] = &[
     "openssh-client",
     "acl",
     "libcap2-bin",
+    // Runs beside the clients of a database.
+    "pgbouncer",
 ];
 
 /// Servers that the tests run as services.

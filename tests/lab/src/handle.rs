@@ -505,7 +505,7 @@ fn start_keeper(folder: &Path, owned: bool) -> Result<Child> {
 }
 
 /// The `lab` binary: `$LAB_BIN`, this program itself, or the one that cargo built beside it.
-fn lab_binary() -> Result<PathBuf> {
+pub(crate) fn lab_binary() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("LAB_BIN") {
         return Ok(path.into());
     }

@@ -15,6 +15,7 @@ pub mod canary;
 pub mod chaos;
 pub mod cluster;
 pub mod database;
+mod downloads;
 mod evidence;
 mod fast_detection;
 pub mod guides;
@@ -22,6 +23,7 @@ mod handle;
 mod image;
 #[doc(hidden)]
 pub mod inside;
+pub mod kept_clients;
 pub mod late_kills;
 pub mod loop_folder;
 mod machine;
@@ -36,6 +38,7 @@ pub mod shop;
 mod wait;
 pub mod without_fencing;
 
+pub use downloads::download;
 pub use evidence::EvidenceGuard;
 pub use handle::{Lab, list};
 pub use image::{HostProfile, image_has};

@@ -1,25 +1,8 @@
 //! What only the newest Compose and the containerd store have. micromamba downloads that Compose.
 
-use std::path::PathBuf;
-use std::process::Command;
-
-use lab::cluster::built_programs;
+use lab::download;
 
 use super::*;
-
-/// Runs a script that fills the folder `$1`, unless an earlier test has.
-pub(super) fn download(name: &str, script: &str) -> Result<PathBuf> {
-    let folder = built_programs()?.with_file_name("downloads").join(name);
-    if !folder.exists() {
-        std::fs::create_dir_all(folder.with_file_name(""))?;
-        let work = tempfile::tempdir_in(folder.with_file_name(""))?;
-        let done = Command::new("sh").args(["-ec", script, "sh"]).arg(work.path().join(name)).output()?;
-        ensure!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-        // Another test may have been faster.
-        drop(std::fs::rename(work.path().join(name), &folder));
-    }
-    Ok(folder)
-}
 
 pub(super) fn newest_tools() -> Result<LabOptions> {
     let compose = download("compose", r#"micromamba create -qy -c conda-forge --no-deps docker-compose -p "$1""#)?;

@@ -1,6 +1,8 @@
 //! Kinto from PyPI with Debian's PostgreSQL: an application with its own database and migrations.
 
-use super::newest::{download, newest_tools, tell_with_overlays};
+use lab::download;
+
+use super::newest::{newest_tools, tell_with_overlays};
 use super::*;
 
 /// The versions, each with that of its schema.
