@@ -1,5 +1,6 @@
 //! The longest time without a commit for a writer at the service's address, when a node or server of a replicated
-//! PostgreSQL fails. rgmanager, Patroni and a tuned Patroni run side by side on three hosts each, and fail in turns.
+//! database fails, and what clients with kept connections notice. rgmanager and three set-ups of Patroni run side by
+//! side on three hosts each, and fail in turns.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
@@ -7,10 +8,15 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use lab::cluster::{Cluster, Fencing, SERVICE_ADDRESS};
-use lab::database::{DatabaseCluster, POSTGRESQL, Writer, numbers, postgresql_login, postgresql_program, query};
+use lab::database::{
+    DatabaseCluster, Dialect, MARIADB, NAME, POSTGRESQL, Writer, numbers, postgresql_login, postgresql_program, query,
+};
+use lab::kept_clients::{Client, PgBouncer, create_table};
 use lab::{Endpoint, Lab, LabOptions};
 
-use crate::patroni::{self, Patroni};
+use crate::clients::{ClientOptions, ClientTable, Figures};
+use crate::patroni::Patroni;
+use crate::peers::{Peer, Peers};
 use crate::phases::spread;
 use crate::promotion::{self, PHASES};
 use crate::releases::Releases;
@@ -86,15 +92,26 @@ pub(crate) struct DatabaseOptions {
     /// The size of the data.
     #[arg(long, default_value_t = 1000)]
     megabytes: u64,
-    /// Leave Patroni out although it is installed.
-    #[arg(long)]
-    without_patroni: bool,
-    /// Measure only Patroni.
-    #[arg(long, conflicts_with = "without_patroni")]
-    only_patroni: bool,
+    #[command(flatten)]
+    peers: Peers,
+    #[command(flatten)]
+    clients: ClientOptions,
+    /// Measure an empty MariaDB instead of PostgreSQL, without a comparison.
+    #[arg(long, conflicts_with = "megabytes")]
+    mariadb: bool,
     /// Measure the commits per second instead.
-    #[arg(long, conflicts_with = "only_patroni")]
+    #[arg(long, conflicts_with_all = ["only", "mariadb"])]
     only_throughput: bool,
+}
+
+impl DatabaseOptions {
+    fn dialect(&self) -> Dialect {
+        if self.mariadb { MARIADB } else { POSTGRESQL }
+    }
+
+    fn kept_clients(&self) -> Vec<Client> {
+        if self.mariadb { Client::of_mariadb(SERVICE_ADDRESS) } else { Client::of_postgresql(SERVICE_ADDRESS) }
+    }
 }
 
 /// A manager of the database.
@@ -105,6 +122,10 @@ pub(crate) trait Suite {
     fn switch(&self, to: usize) -> Result<()>;
     /// Waits until a failure of this host is detected as it would be after a long time.
     fn wait_watched(&self, _host: usize) -> Result<()> {
+        Ok(())
+    }
+    /// Waits until every new connection reaches the primary.
+    fn wait_routed(&self) -> Result<()> {
         Ok(())
     }
     /// The seconds of the [`PHASES`] after a power cut of the primary, if the logs show them.
@@ -132,6 +153,9 @@ impl Suite for DatabaseCluster {
     }
 
     fn phases(&self, lost: usize, failure: SystemTime, commit: SystemTime) -> Result<Vec<f64>> {
+        if self.dialect.kind != POSTGRESQL.kind {
+            return Ok(Vec::new());
+        }
         promotion::phases(self, lost, failure, commit)
     }
 }
@@ -140,40 +164,67 @@ type Times = BTreeMap<&'static str, Vec<f64>>;
 
 pub(crate) fn measure(wanted: &DatabaseOptions) -> Result<()> {
     if wanted.only_throughput {
-        return throughput(&boot(LabOptions::hosts(3), false)?, wanted.runs);
+        return throughput(&boot(LabOptions::hosts(3), POSTGRESQL, false)?, wanted.runs);
     }
-    println!("PostgreSQL with {} MB on 3 hosts; in turns; one commit per 10 ms.", wanted.megabytes);
-    let mut suites: Vec<(&str, Box<dyn Suite>)> = Vec::new();
-    let has_watchdogs = wanted.fault.contains(&DatabaseFault::Plug);
-    if !wanted.only_patroni {
-        for (name, lab) in wanted.releases.labs(3)? {
-            suites.push((name, Box::new(boot(lab, has_watchdogs)?)));
-        }
-    }
-    if !wanted.without_patroni && patroni::installed() {
-        for (name, timeouts) in patroni::TIMEOUTS {
-            suites.push((name, Box::new(Patroni::boot(timeouts, has_watchdogs)?)));
-        }
-    } else if !wanted.without_patroni {
-        println!("The hosts have no Patroni to compare with; use: cargo xtask bench database");
-    }
-    let columns = take_turns(&suites, wanted)?;
+    anyhow::ensure!(wanted.clients.waiting == 0, "--waiting needs a web server; use: bench failover");
+    let server = if wanted.mariadb { "MariaDB".to_owned() } else { format!("PostgreSQL with {} MB", wanted.megabytes) };
+    println!("{server} on 3 hosts; in turns; one commit per 10 ms.");
+    let mut clients = ClientTable::default();
+    let columns = take_turns(&boot_all(wanted)?, wanted, &mut clients)?;
     println!("\nSeconds without a commit, min / median / max of {}. No acknowledged commit was lost.", wanted.runs);
     println!("{:<28}{}", "", columns.iter().map(|(name, _)| format!("{name:<28}")).collect::<String>());
     for row in wanted.fault.iter().flat_map(|fault| fault.rows()) {
         let cell = |(_, times): &(&str, Times)| format!("{:<28}", spread(times.get(row).cloned().unwrap_or_default()));
         println!("{row:<28}{}", columns.iter().map(cell).collect::<String>());
     }
+    clients.print();
     Ok(())
 }
 
-fn boot(lab: LabOptions, has_watchdogs: bool) -> Result<DatabaseCluster> {
-    let mut options = POSTGRESQL.options(3);
+fn boot_all(wanted: &DatabaseOptions) -> Result<Vec<(&str, Box<dyn Suite>)>> {
+    let has_watchdogs = wanted.fault.contains(&DatabaseFault::Plug);
+    let offered = [Peer::Ours, Peer::Patroni, Peer::PatroniTuned, Peer::PatroniHaproxy];
+    let mut suites: Vec<(&str, Box<dyn Suite>)> = Vec::new();
+    for peer in wanted.peers.among(if wanted.mariadb { &offered[..1] } else { &offered })? {
+        let patroni = || Patroni::boot(peer, has_watchdogs).map(Box::new);
+        match peer {
+            Peer::Patroni => suites.push(("Patroni", patroni()?)),
+            Peer::PatroniTuned => suites.push(("Patroni, tuned", patroni()?)),
+            Peer::PatroniHaproxy => suites.push(("Patroni with HAProxy", patroni()?)),
+            _ => {
+                for (name, lab) in wanted.releases.labs(3)? {
+                    let db = boot(lab, wanted.dialect(), has_watchdogs)?;
+                    if !wanted.mariadb {
+                        add_pooler(name, &db)?;
+                    }
+                    suites.push((name, Box::new(db)));
+                }
+            }
+        }
+    }
+    Ok(suites)
+}
+
+fn boot(lab: LabOptions, dialect: Dialect, has_watchdogs: bool) -> Result<DatabaseCluster> {
+    let mut options = dialect.options(3);
     options.power_wait_s = None;
     if has_watchdogs {
         options.fencing = Fencing::Both;
     }
-    Ok(DatabaseCluster { cluster: Cluster::boot_named(options, |_| lab)?, dialect: POSTGRESQL, limit: LIMIT })
+    Ok(DatabaseCluster { cluster: Cluster::boot_named(options, |_| lab)?, dialect, limit: LIMIT })
+}
+
+/// Lets the cluster pause the clients' PgBouncer. Earlier releases lack the command, and are measured without it.
+fn add_pooler(name: &str, db: &DatabaseCluster) -> Result<()> {
+    db.healthy()?;
+    let _pooler = PgBouncer::start(db.lab())?;
+    (1..=3).try_for_each(|host| db.sh(host, "echo ricci:westos | chpasswd").map(drop))?;
+    let options = PgBouncer::ccs_options(&Endpoint::Client.address().to_string());
+    let done = db.lab().sh(Endpoint::Host(1), &format!("ccs -h node1 -p westos --addpooler {NAME} {options} 2>&1"))?;
+    if !done.ok() {
+        println!("{name} does not pause PgBouncer: {}", done.stdout.lines().next().unwrap_or_default());
+    }
+    Ok(())
 }
 
 fn pgbench(lab: &Lab, login: &str, options: &str) -> Result<String> {
@@ -184,14 +235,19 @@ fn pgbench(lab: &Lab, login: &str, options: &str) -> Result<String> {
     Ok(done.stdout)
 }
 
-fn take_turns<'a>(suites: &[(&'a str, Box<dyn Suite>)], wanted: &DatabaseOptions) -> Result<Vec<(&'a str, Times)>> {
-    let writers = suites.iter().map(|(_, suite)| fill(suite.as_ref(), wanted.megabytes)).collect::<Result<Vec<_>>>()?;
+fn take_turns<'a>(
+    suites: &[(&'a str, Box<dyn Suite>)],
+    wanted: &DatabaseOptions,
+    clients: &mut ClientTable,
+) -> Result<Vec<(&'a str, Times)>> {
+    let writers = suites.iter().map(|(_, suite)| fill(suite.as_ref(), wanted)).collect::<Result<Vec<_>>>()?;
     let mut columns = Vec::from_iter(suites.iter().map(|(name, _)| (*name, Times::new())));
     for run in 1..=wanted.runs {
         for &fault in &wanted.fault {
             for (((name, suite), writer), (_, times)) in suites.iter().zip(&writers).zip(&mut columns) {
                 let turn = format!("run {run} of {name}, {}", fault.text());
-                let rows = fail(suite.as_ref(), writer, fault).context(turn.clone())?;
+                let (rows, figures) = fail(suite.as_ref(), writer, fault, wanted).context(turn.clone())?;
+                clients.add(&format!("{}: {name}", fault.text()), figures);
                 println!("  {turn}: {:.3}", rows[0].1);
                 for (row, seconds) in rows {
                     times.entry(row).or_default().push(seconds);
@@ -201,34 +257,48 @@ fn take_turns<'a>(suites: &[(&'a str, Box<dyn Suite>)], wanted: &DatabaseOptions
     }
     for ((name, suite), writer) in suites.iter().zip(writers) {
         suite.settled()?;
+        suite.wait_routed()?;
         let acknowledged = writer.finish()?;
-        let lost = acknowledged.difference(&numbers(&query(suite.lab(), &POSTGRESQL, POSTGRESQL.list)?)).count();
+        let stored = numbers(&query(suite.lab(), &wanted.dialect(), wanted.dialect().list)?);
+        let lost = acknowledged.difference(&stored).count();
         anyhow::ensure!(lost == 0, "lost data: {lost} acknowledged commits of {name}");
     }
     Ok(columns)
 }
 
 /// Loads the data, and starts the client that commits.
-fn fill(suite: &dyn Suite, megabytes: u64) -> Result<Writer> {
-    let (lab, scale) = (suite.lab(), (megabytes / SCALE_MB).max(1));
+fn fill(suite: &dyn Suite, wanted: &DatabaseOptions) -> Result<Writer> {
+    let (lab, scale) = (suite.lab(), (wanted.megabytes / SCALE_MB).max(1));
     suite.settled()?;
-    let writer = Writer::start(lab, POSTGRESQL, LIMIT)?;
+    suite.wait_routed()?;
+    let writer = Writer::start(lab, wanted.dialect(), LIMIT)?;
+    create_table(lab, &wanted.dialect())?;
+    if wanted.mariadb {
+        return Ok(writer);
+    }
     pgbench(lab, &postgresql_login(SERVICE_ADDRESS, 5432), &format!("-i -I dtGvp -s {scale}"))?;
     // Otherwise the first failure would measure the replay of this load.
     lab.sh_ok(Endpoint::Host(suite.settled()?.0), "cd /; runuser -u postgres -- psql -c checkpoint")?;
     Ok(writer)
 }
 
-/// Returns the seconds for the rows of this fault, first those without a commit.
-fn fail(suite: &dyn Suite, writer: &Writer, fault: DatabaseFault) -> Result<Vec<(&'static str, f64)>> {
+/// Returns the seconds for the rows of this fault, first those without a commit, and the figures of the kept clients.
+fn fail(
+    suite: &dyn Suite,
+    writer: &Writer,
+    fault: DatabaseFault,
+    wanted: &DatabaseOptions,
+) -> Result<(Vec<(&'static str, f64)>, Figures)> {
     let (lab, (primary, standby)) = (suite.lab(), suite.settled()?);
     let victim = if fault == DatabaseFault::Standby { standby } else { primary };
     suite.wait_watched(victim)?;
+    suite.wait_routed()?;
     writer.wait_commit(SystemTime::now(), LIMIT)?;
+    let observation = wanted.clients.start(lab, &wanted.kept_clients())?;
     let since = SystemTime::now();
     match fault {
         DatabaseFault::Switchover => suite.switch(standby),
-        DatabaseFault::Kill => lab.sh_ok(Endpoint::Host(primary), POSTGRESQL.kill).map(drop),
+        DatabaseFault::Kill => lab.sh_ok(Endpoint::Host(primary), wanted.dialect().kill).map(drop),
         DatabaseFault::Hang => lab.hang(victim).map(drop),
         DatabaseFault::Plug => lab.pull_plug(victim).map(drop),
         DatabaseFault::Power | DatabaseFault::Standby => lab.power_off(victim).map(drop),
@@ -239,18 +309,30 @@ fn fail(suite: &dyn Suite, writer: &Writer, fault: DatabaseFault) -> Result<Vec<
     }
     let gap = writer.gap(since, LIMIT)?.as_secs_f64();
     let commit = writer.end_of_gap(since).context("the writer has no commit")?;
-    if fault == DatabaseFault::Hang && lab.is_up(victim) {
-        lab.power_off(victim)?;
-    }
-    lab.restore(victim)?;
-    let booted = Instant::now();
+    // A fence agent boots the host at once, so its return cannot be measured after the wait for stuck workers.
+    let (returned, figures) = std::thread::scope(|scope| {
+        let clients = scope.spawn(|| observation.after_failure(since));
+        (restore(suite, victim, fault), clients.join())
+    });
+    let (returned, figures) = (returned?, figures.ok().context("a thread panicked")??);
     let mut rows = vec![(fault.text(), gap)];
     if fault == DatabaseFault::Power {
-        suite.settled()?;
-        rows.push((RETURN, booted.elapsed().as_secs_f64()));
+        rows.push((RETURN, returned.as_secs_f64()));
         rows.extend(PHASES.into_iter().zip(suite.phases(victim, since, commit)?));
     }
-    Ok(rows)
+    Ok((rows, figures))
+}
+
+/// Returns the time from the boot of the host until the cluster is whole.
+fn restore(suite: &dyn Suite, host: usize, fault: DatabaseFault) -> Result<Duration> {
+    let lab = suite.lab();
+    if fault == DatabaseFault::Hang && lab.is_up(host) {
+        lab.power_off(host)?;
+    }
+    lab.restore(host)?;
+    let booted = Instant::now();
+    suite.settled()?;
+    Ok(booted.elapsed())
 }
 
 /// Commits per second, in turns with the same replication set up by hand on the same hosts.

@@ -1,11 +1,15 @@
 //! `bench failover`: selects the clusters to compare, and lets their owners fail.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use lab::LabOptions;
 
+use crate::clients::{ClientOptions, ClientTable, Figures};
 use crate::fault::Fault;
+use crate::pacemaker::Layout;
+use crate::peers::{Peer, Peers};
 use crate::phases::{self, Contender, Failover, Table};
 use crate::releases::Releases;
 use crate::{TOKEN_MS, load, ours, pacemaker, sbd};
@@ -31,14 +35,15 @@ pub(crate) struct FailoverOptions {
     /// Numbers of hosts.
     #[arg(long, value_delimiter = ',', default_values_t = [2, 3])]
     hosts: Vec<usize>,
-    /// Leave Pacemaker out although it is installed.
-    #[arg(long)]
-    without_pacemaker: bool,
+    #[command(flatten)]
+    peers: Peers,
+    #[command(flatten)]
+    pub(crate) clients: ClientOptions,
     /// Token timeout in milliseconds.
     #[arg(long, default_value_t = TOKEN_MS)]
     token: u64,
     /// Both suites use their default timeouts, and the fence agent reboots the node with its default pauses. A second
-    /// Pacemaker has `power_wait=0`.
+    /// Pacemaker and the one with portblock have `power_wait=0`.
     #[arg(long, conflicts_with = "token")]
     pub(crate) defaults: bool,
     /// The web server runs on all hosts: `__overlap="always"`, and a clone in Pacemaker.
@@ -72,75 +77,100 @@ pub(crate) fn measure(wanted: &FailoverOptions) -> Result<()> {
         println!("apache already runs on all hosts. Its row is negative if it responds before the address agent ends.");
     }
     println!("Seconds, min / median / max. {}", load());
-    let with_pacemaker = !wanted.without_pacemaker && pacemaker::installed();
-    if !wanted.without_pacemaker && !with_pacemaker {
-        println!("The hosts have no Pacemaker to compare with; use: cargo xtask bench failover");
-    }
+    let offered = [Peer::Ours, Peer::Pacemaker, Peer::PacemakerPortblock];
+    let has_portblock = !pulls_plug && !wanted.always_ready;
+    let peers = wanted.peers.among(if has_portblock { &offered } else { &offered[..2] })?;
     for &hosts in &wanted.hosts {
         let mut columns = Vec::new();
-        for (name, lab) in wanted.releases.labs(hosts)? {
-            columns.push((name, ours::contender(lab, wanted)?));
-        }
-        if with_pacemaker {
-            columns.extend(rivals(hosts, wanted)?);
+        for &peer in &peers {
+            columns.extend(boot(peer, hosts, wanted)?);
         }
         for &fault in &wanted.fault {
-            let tables = repeat(&columns, fault, wanted)?;
+            let (tables, clients) = repeat(&columns, fault, wanted)?;
             println!("\n{}; {hosts} hosts", fault.text());
             phases::print(&tables);
+            clients.print();
             println!("{}", load());
         }
     }
     Ok(())
 }
 
-/// The clusters with Pacemaker.
-fn rivals(hosts: usize, wanted: &FailoverOptions) -> Result<Vec<Column<'static>>> {
+/// The clusters of one cluster manager.
+fn boot(peer: Peer, hosts: usize, wanted: &FailoverOptions) -> Result<Vec<Column<'_>>> {
+    if peer == Peer::Ours {
+        let labs = wanted.releases.labs(hosts)?;
+        return labs.into_iter().map(|(name, lab)| Ok((name, ours::contender(lab, wanted)?))).collect();
+    }
     if wanted.fault.contains(&Fault::Plug) {
-        let column = |settings: &'static sbd::Settings| {
+        let column = |settings: &'static sbd::Settings| -> Result<Column<'_>> {
             println!("{settings}");
             Ok((settings.name, pacemaker::contender_with_sbd(hosts, wanted, settings)?))
         };
         return sbd::settings(hosts).iter().map(column).collect();
     }
-    let column = |name, fencing: &[(&str, &str)]| Ok((name, pacemaker::contender(hosts, wanted, fencing)?));
-    if wanted.defaults {
-        [column("Pacemaker", &[]), column("power_wait=0", &[("power_wait", "0")])].into_iter().collect()
-    } else {
-        column("Pacemaker", &[("power_wait", "0"), ("pcmk_reboot_action", "off")]).map(|only| vec![only])
-    }
+    let column = |name, layout, fencing: &[(&str, &str)]| -> Result<Column<'_>> {
+        let hosts = wanted.clients.web_hosts(LabOptions::hosts(hosts))?;
+        Ok((name, Box::new(pacemaker::boot_web(hosts, wanted.token_ms(), layout, fencing)?)))
+    };
+    let fastest: &[_] =
+        if wanted.defaults { &[("power_wait", "0")] } else { &[("power_wait", "0"), ("pcmk_reboot_action", "off")] };
+    let layout = Layout::of(wanted);
+    Ok(match peer {
+        Peer::PacemakerPortblock => vec![column("with portblock", Layout::Portblock, fastest)?],
+        _ if wanted.defaults => vec![column("Pacemaker", layout, &[])?, column("power_wait=0", layout, fastest)?],
+        _ => vec![column("Pacemaker", layout, fastest)?],
+    })
 }
 
 /// All clusters run side by side, so that a change of the load affects them alike. They fail in turns, except after a
 /// pulled plug, when they mostly wait for timers.
-fn repeat<'a>(columns: &[Column<'a>], fault: Fault, wanted: &FailoverOptions) -> Result<Vec<(&'a str, Table)>> {
+fn repeat<'a>(
+    columns: &[Column<'a>],
+    fault: Fault,
+    wanted: &FailoverOptions,
+) -> Result<(Vec<(&'a str, Table)>, ClientTable)> {
     let mut tables = Vec::from_iter(columns.iter().map(|(name, _)| (*name, Table::default())));
-    let at_once = if fault == Fault::Plug { columns.len() } else { 1 };
+    let mut clients = ClientTable::default();
+    let at_once = if fault == Fault::Plug { columns.len().max(1) } else { 1 };
     for number in 1..=wanted.runs {
         // Varies the position of the token at the time of the failure.
         let pause = Duration::from_millis(500 + 97 * u64::try_from(number)?);
         for (group, tables) in columns.chunks(at_once).zip(tables.chunks_mut(at_once)) {
-            let runs = fail_together(group, fault, pause).with_context(|| format!("run {number}"))?;
-            for ((name, table), run) in tables.iter_mut().zip(runs) {
+            let runs = fail_together(group, fault, pause, &wanted.clients).with_context(|| format!("run {number}"))?;
+            for ((name, table), (run, figures)) in tables.iter_mut().zip(runs) {
                 if wanted.each {
                     println!("  run {number} of {name}: {}", phases::line(&run));
                 }
                 table.runs.push(run);
+                clients.add(name, figures);
             }
         }
     }
-    Ok(tables)
+    Ok((tables, clients))
 }
 
 /// No host boots until all clusters have recovered, because a boot would slow the others down.
-fn fail_together(columns: &[Column<'_>], fault: Fault, pause: Duration) -> Result<Vec<Failover>> {
-    let owners = columns.iter().map(|(name, cluster)| cluster.settle().context(name.to_string()));
-    let owners = owners.collect::<Result<Vec<_>>>()?;
+fn fail_together(
+    columns: &[Column<'_>],
+    fault: Fault,
+    pause: Duration,
+    clients: &ClientOptions,
+) -> Result<Vec<(Failover, Figures)>> {
+    let (mut owners, mut observations) = (Vec::new(), Vec::new());
+    for (name, cluster) in columns {
+        owners.push(cluster.settle().context(name.to_string())?);
+        observations.push(clients.start_web(cluster.lab()).context(name.to_string())?);
+        cluster.wait_connections_recorded()?;
+    }
     let runs = std::thread::scope(|scope| {
-        let threads = Vec::from_iter(columns.iter().zip(&owners).zip(0..).map(|(((name, cluster), &owner), index)| {
+        let turns = columns.iter().zip(&owners).zip(observations).zip(0..);
+        let threads = Vec::from_iter(turns.map(|((((name, cluster), &owner), observation), index)| {
             scope.spawn(move || {
                 std::thread::sleep(pause + STAGGER * index);
-                cluster.fail(owner, fault).context(name.to_string())
+                let start = SystemTime::now();
+                let run = cluster.fail(owner, fault).context(name.to_string())?;
+                Ok((run, observation.after_failure(start)?))
             })
         }));
         threads.into_iter().map(|thread| thread.join().ok().context("a thread panicked")?).collect::<Result<Vec<_>>>()

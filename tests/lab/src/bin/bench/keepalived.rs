@@ -9,6 +9,9 @@ use anyhow::{Context, Result, ensure};
 use lab::cluster::SERVICE_ADDRESS;
 use lab::{CableFault, Endpoint, Lab, LabOptions, Nic, host_name, wait_for};
 
+use crate::Comparison;
+use crate::clients::{ClientOptions, ClientTable, Figures};
+use crate::peers::Peer;
 use crate::phases::spread;
 
 const LIMIT: Duration = Duration::from_secs(120);
@@ -32,37 +35,35 @@ const HEARTBEAT_FAILURES: [(&str, Injection); 2] = [
     }),
 ];
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Manager {
-    Ours,
-    Keepalived,
-}
-
 struct Pair {
-    manager: Manager,
+    manager: Peer,
     lab: Lab,
     address: SocketAddrV4,
 }
 
 impl Pair {
     /// The heartbeats use the interface `heartbeat`.
-    fn boot(manager: Manager, heartbeat: Nic) -> Result<Self> {
-        let mut options = LabOptions::hosts(2).powered_off();
-        if manager == Manager::Keepalived {
+    fn boot(manager: Peer, heartbeat: Nic, clients: &ClientOptions) -> Result<Self> {
+        let mut options = clients.web_hosts(LabOptions::hosts(2).powered_off())?;
+        if manager == Peer::Keepalived {
             options = options.enable("nginx.service").enable("keepalived.service");
         }
         let lab = Lab::create(options)?;
         for host in 1..=2 {
             lab.put(host, "/var/www/html/index.html", format!("{}\n", host_name(host)), 0o644)?;
-            if manager == Manager::Keepalived {
+            if manager == Peer::Keepalived {
                 lab.put(host, "/etc/keepalived/keepalived.conf", keepalived_conf(host, heartbeat), 0o644)?;
             }
         }
         lab.power_on_all()?;
-        if manager == Manager::Ours {
+        if manager == Peer::Ours {
             set_up(&lab, heartbeat)?;
         }
         Ok(Self { manager, lab, address: SocketAddrV4::new(SERVICE_ADDRESS.parse()?, 80) })
+    }
+
+    fn name(&self) -> &'static str {
+        if self.manager == Peer::Ours { "ours" } else { "keepalived" }
     }
 
     fn holders(&self) -> Vec<usize> {
@@ -74,23 +75,25 @@ impl Pair {
         self.lab.heal()?;
         (1..=2).try_for_each(|host| self.lab.restore(host).map(drop))?;
         match self.manager {
-            Manager::Ours => self.lab.wait_survives("Yes", LIMIT)?,
-            Manager::Keepalived => wait_for("node1 to be the master", LIMIT, || (self.holders() == [1]).then_some(()))?,
+            Peer::Ours => self.lab.wait_survives("Yes", LIMIT)?,
+            _ => wait_for("node1 to be the master", LIMIT, || (self.holders() == [1]).then_some(()))?,
         }
         wait_for("one holder", LIMIT, || <[usize; 1]>::try_from(self.holders()).ok()).map(|[owner]| owner)
     }
 
-    /// Seconds from the failure of the owner until the other host responds.
-    fn outage(&self, inject: Injection, pause: Duration) -> Result<f64> {
+    /// Seconds from the failure of the owner until the other host responds, and the figures of the kept clients.
+    fn outage(&self, inject: Injection, pause: Duration, clients: &ClientOptions) -> Result<(f64, Figures)> {
         let owner = self.settle()?;
+        let observation = clients.start_web(&self.lab)?;
         let client = self.lab.poll_http(self.address, "/")?;
         client.wait_page(SystemTime::now(), LIMIT, |page| page == host_name(owner))?;
         std::thread::sleep(pause);
         let failed = inject(&self.lab, owner)?;
         let answer = client.wait_page(failed, LIMIT, |page| page == host_name(3 - owner))?;
         drop(client);
+        let figures = observation.after_failure(failed)?;
         self.settle()?;
-        Ok(answer.ended.duration_since(failed)?.as_secs_f64())
+        Ok((answer.ended.duration_since(failed)?.as_secs_f64(), figures))
     }
 
     fn holders_after(&self, inject: Injection) -> Result<usize> {
@@ -121,41 +124,46 @@ fn set_up(lab: &Lab, heartbeat: Nic) -> Result<()> {
     Ok(())
 }
 
-fn boot_both(heartbeat: Nic) -> Result<[Pair; 2]> {
-    Ok([Pair::boot(Manager::Ours, heartbeat)?, Pair::boot(Manager::Keepalived, heartbeat)?])
-}
-
-fn print_row(title: &str, [ours, theirs]: [String; 2]) {
-    println!("{title:<42} {ours:<24} {theirs}");
+fn print_row(title: &str, cells: impl IntoIterator<Item = impl std::fmt::Display>) {
+    let cells = String::from_iter(cells.into_iter().map(|cell| format!(" {cell:<24}")));
+    println!("{title:<42}{}", cells.trim_end());
 }
 
 /// Both pairs run side by side and fail in turns, so that a change of the load affects them alike.
-pub(crate) fn measure(runs: usize) -> Result<()> {
-    let names = || ["ours".to_owned(), "keepalived".to_owned()];
+pub(crate) fn measure(wanted: &Comparison) -> Result<()> {
+    let (runs, managers) = (wanted.runs, wanted.peers.among(&[Peer::Ours, Peer::Keepalived])?);
+    let boot = |heartbeat| -> Result<Vec<Pair>> {
+        managers.iter().map(|&manager| Pair::boot(manager, heartbeat, &wanted.clients)).collect()
+    };
     println!("Address + nginx on 2 hosts without fencing; one request per 10 ms; {runs} runs.");
     println!("Seconds until the other host responds, min / median / max. {}", crate::load());
-    let pairs = boot_both(Nic::Ring0)?;
-    print_row("the owner fails", names());
+    let pairs = boot(Nic::Ring0)?;
+    let mut clients = ClientTable::default();
+    print_row("the owner fails", pairs.iter().map(Pair::name));
     for (title, inject) in FAILURES {
-        let mut outages = [Vec::new(), Vec::new()];
+        let mut outages = vec![Vec::new(); pairs.len()];
         for run in 0..runs {
             // Spreads the failures over keepalived's advertisement interval of a second.
             let pause = Duration::from_millis(u64::try_from(1000 + 1000 * run / runs)?);
             for (pair, times) in pairs.iter().zip(&mut outages) {
-                times.push(pair.outage(inject, pause).with_context(|| format!("{title}\n{}", pair.lab.evidence()))?);
+                let outage = pair.outage(inject, pause, &wanted.clients);
+                let (seconds, figures) = outage.with_context(|| format!("{title}\n{}", pair.lab.evidence()))?;
+                times.push(seconds);
+                clients.add(&format!("{title}: {}", pair.name()), figures);
             }
         }
-        print_row(title, outages.map(spread));
+        print_row(title, outages.into_iter().map(spread));
     }
     drop(pairs);
+    clients.print();
 
     println!("\nHosts that hold the address after {OBSERVED:?}.");
-    let [ours, theirs] = boot_both(Nic::Ring1)?;
-    print_row("only the heartbeat cable is cut", names());
+    let pairs = boot(Nic::Ring1)?;
+    print_row("only the heartbeat cable is cut", pairs.iter().map(Pair::name));
     for (title, inject) in HEARTBEAT_FAILURES {
         let count =
             |pair: &Pair| pair.holders_after(inject).with_context(|| format!("{title}\n{}", pair.lab.evidence()));
-        print_row(title, [count(&ours)?.to_string(), count(&theirs)?.to_string()]);
+        print_row(title, pairs.iter().map(count).collect::<Result<Vec<_>>>()?);
     }
     println!("{}", crate::load());
     Ok(())

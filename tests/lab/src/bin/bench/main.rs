@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 //! Benchmarks on lab hosts, for rgmanager and Pacemaker: failover, relocation, repair of resources, and commands.
 //!
-//! Started by `cargo xtask bench`. Times come from an HTTP client and from the logs of the hosts, which share one
-//! clock.
+//! Started by `cargo xtask bench`. Times come from the clients and from the logs of the hosts, which share one clock.
 
 #![expect(clippy::print_stdout, reason = "prints the results")]
 
 mod application;
+mod clients;
 mod commands;
 mod database;
 mod detect;
@@ -17,7 +17,9 @@ mod large;
 mod ours;
 mod pacemaker;
 mod patroni;
+mod peers;
 mod phases;
+mod portblock;
 mod promotion;
 mod releases;
 mod relocate;
@@ -44,9 +46,9 @@ enum Benchmark {
     /// The owner fails: the phases until another host answers.
     Failover(failover::FailoverOptions),
     /// Failover of two hosts without fencing, beside that of keepalived.
-    Keepalived(Count),
+    Keepalived(Comparison),
     /// Planned moves of a web server under load: failed requests and the longest gap.
-    Relocate(Runs),
+    Relocate(Comparison),
     /// Twenty services: the cost of an idle cluster, and the time until all are back after a power cut.
     Services {
         #[command(flatten)]
@@ -79,10 +81,22 @@ struct Count {
     runs: usize,
 }
 
-/// Options of `detect`, `relocate` and `services`.
+/// Options of `keepalived` and `relocate`.
+#[derive(Args)]
+struct Comparison {
+    /// Runs per kind of failure or move.
+    #[arg(long, default_value_t = 10)]
+    runs: usize,
+    #[command(flatten)]
+    peers: peers::Peers,
+    #[command(flatten)]
+    clients: clients::ClientOptions,
+}
+
+/// Options of `detect` and `services`.
 #[derive(Args)]
 struct Runs {
-    /// Runs per kind of failure or move.
+    /// Runs per kind of failure.
     #[arg(long, default_value_t = 20)]
     runs: usize,
     /// Leave Pacemaker out although it is installed.
@@ -93,8 +107,8 @@ struct Runs {
 fn main() -> Result<()> {
     match Arguments::parse().what {
         Benchmark::Failover(wanted) => failover::measure(&wanted),
-        Benchmark::Keepalived(Count { runs }) => keepalived::measure(runs),
-        Benchmark::Relocate(wanted) => relocate(&wanted),
+        Benchmark::Keepalived(wanted) => keepalived::measure(&wanted),
+        Benchmark::Relocate(wanted) => relocate::measure(&wanted),
         Benchmark::Detect(wanted) => detect(&wanted),
         Benchmark::Services { wanted, releases } => {
             println!("20 services of an address and a unit on one of 3 hosts; defaults; min / median / max.");
@@ -118,15 +132,6 @@ fn main() -> Result<()> {
         Benchmark::Folder(Count { runs }) => application::writes(runs),
         Benchmark::Time(series) => commands::time(&series),
     }
-}
-
-fn relocate(wanted: &Runs) -> Result<()> {
-    println!("Address + apache move between 3 hosts; one request per 10 ms, and a client that sends one by one.");
-    println!("Seconds, min / median / max. {}", load());
-    let all = relocate::measure(wanted.runs, !wanted.without_pacemaker && pacemaker::installed())?;
-    relocate::print(&all);
-    println!("{}", load());
-    Ok(())
 }
 
 fn detect(wanted: &Runs) -> Result<()> {

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions, Fencing};
-use lab::{Endpoint, HttpPoller, LabOptions, epoch_s, host_name};
+use lab::{Endpoint, HttpPoller, Lab, LabOptions, epoch_s, host_name};
 use model::detection::fast_detection;
 use model::rhel6_text::ServiceState;
 
@@ -43,6 +43,7 @@ pub(crate) fn contender(lab: LabOptions, wanted: &FailoverOptions) -> Result<Box
     }
     let is_watched = !wanted.without_fast_detection && options.token_ms >= fast_detection::TOKEN_MS_MIN;
     options.log_level = "info,rgmanager=debug".to_owned();
+    let lab = wanted.clients.web_hosts(lab)?;
     let cluster = Cluster::boot_named(options, |_| lab)?;
     Ok(Box::new(WebCluster { cluster, wanted, is_watched }))
 }
@@ -55,6 +56,10 @@ struct WebCluster<'a> {
 }
 
 impl Contender for WebCluster<'_> {
+    fn lab(&self) -> &Lab {
+        &self.cluster.lab
+    }
+
     fn settle(&self) -> Result<usize> {
         let cluster = &self.cluster;
         let owner = settled(cluster, &poll_web(&cluster.lab)?)?;

@@ -15,6 +15,7 @@ use model::conf::cluster::corosync;
 use crate::failover::FailoverOptions;
 use crate::fault::Fault;
 use crate::phases::{Contender, Failover, poll_web};
+use crate::portblock::{self, TickleFolder};
 use crate::stamps::{Clock, must};
 use crate::{TOKEN_MS, detect, sbd};
 
@@ -30,18 +31,20 @@ const LOG: &str = "/var/log/pacemaker/pacemaker.log";
 pub(crate) enum Layout {
     /// Both run on one host.
     Group,
+    /// The group also has the two resources of `portblock`.
+    Portblock,
     /// The web server runs on every host, the address on one of them.
     Clone,
 }
 
 impl Layout {
-    fn of(wanted: &FailoverOptions) -> Self {
+    pub(crate) fn of(wanted: &FailoverOptions) -> Self {
         if wanted.always_ready { Self::Clone } else { Self::Group }
     }
 
     fn constraints(self) -> &'static str {
         match self {
-            Self::Group => "",
+            Self::Group | Self::Portblock => "",
             Self::Clone => "<rsc_colocation id=\"with-site\" rsc=\"vip\" with-rsc=\"sites\" score=\"INFINITY\"/>",
         }
     }
@@ -54,11 +57,25 @@ pub(crate) fn installed() -> bool {
 }
 
 /// Hosts with fence devices, the address and the web server. `fencing`: more parameters of each device.
-pub(crate) fn boot_web(hosts: usize, token_ms: Option<u64>, layout: Layout, fencing: &[(&str, &str)]) -> Result<Lab> {
-    let lab = boot_with(hosts, token_ms)?;
-    online(&lab, hosts, 1)?;
+pub(crate) fn boot_web(
+    mut hosts: LabOptions,
+    token_ms: Option<u64>,
+    layout: Layout,
+    fencing: &[(&str, &str)],
+) -> Result<WebCluster> {
+    let tickles = (layout == Layout::Portblock).then(TickleFolder::new).transpose()?;
+    if let Some(tickles) = &tickles {
+        hosts = tickles.share(hosts)?;
+    }
+    let corosync = corosync_conf(hosts.hosts, token_ms, None)?;
+    let lab = boot_lab(hosts, corosync)?;
+    if tickles.is_some() {
+        portblock::install(&lab)?;
+    }
+    online(&lab, lab.hosts(), 1)?;
     configure(&lab, fencing, web(layout), layout.constraints().to_owned())?;
-    Ok(lab)
+    at_rest(&lab)?;
+    Ok(WebCluster { lab, layout, has_witness: false, tickles })
 }
 
 /// Hosts with these files, and a group of an address and a unit for each name, with the checks that pcs would add. All
@@ -89,17 +106,6 @@ pub(crate) fn boot_units(
     Ok(lab)
 }
 
-pub(crate) fn contender(
-    hosts: usize,
-    wanted: &FailoverOptions,
-    fencing: &[(&str, &str)],
-) -> Result<Box<dyn Contender>> {
-    let layout = Layout::of(wanted);
-    let lab = boot_web(hosts, wanted.token_ms(), layout, fencing)?;
-    at_rest(&lab)?;
-    Ok(Box::new(WebCluster { lab, layout, has_witness: false }))
-}
-
 /// A cluster that has no fence device, only watchdogs.
 pub(crate) fn contender_with_sbd(
     hosts: usize,
@@ -108,23 +114,42 @@ pub(crate) fn contender_with_sbd(
 ) -> Result<Box<dyn Contender>> {
     let (layout, has_witness) = (Layout::of(wanted), settings.quorum_device_ms.is_some());
     let corosync = corosync_conf(hosts, wanted.token_ms(), settings.quorum_device_ms)?;
-    let lab = boot_lab(settings.install(LabOptions::hosts(hosts)), corosync)?;
+    let lab = boot_lab(settings.install(wanted.clients.web_hosts(LabOptions::hosts(hosts))?), corosync)?;
     if has_witness {
         start_witness(&lab)?;
     }
     online(&lab, hosts, 1)?;
     put_configuration(&lab, settings.properties(), &web(layout), layout.constraints())?;
     at_rest(&lab)?;
-    Ok(Box::new(WebCluster { lab, layout, has_witness }))
+    Ok(Box::new(WebCluster { lab, layout, has_witness, tickles: None }))
 }
 
-struct WebCluster {
+pub(crate) struct WebCluster {
     lab: Lab,
     layout: Layout,
     has_witness: bool,
+    tickles: Option<TickleFolder>,
+}
+
+impl WebCluster {
+    /// Moves the address, and with it a group, to a host. Returns when nothing is under way.
+    pub(crate) fn relocate(&self, to: usize) -> Result<()> {
+        let resource = if self.layout == Layout::Clone { "vip" } else { "web" };
+        let request = format!("crm_resource --move --resource {resource} --node {}", host_name(to));
+        self.lab.sh_ok(Endpoint::Host(1), &request)?;
+        self.lab.sh_ok(Endpoint::Host(1), "crm_resource --wait --timeout=60").map(drop)
+    }
 }
 
 impl Contender for WebCluster {
+    fn lab(&self) -> &Lab {
+        &self.lab
+    }
+
+    fn wait_connections_recorded(&self) -> Result<()> {
+        self.tickles.as_ref().map_or(Ok(()), TickleFolder::wait_saved)
+    }
+
     fn settle(&self) -> Result<usize> {
         if self.has_witness {
             (1..=self.lab.hosts()).try_for_each(|host| wait_vote(&self.lab, host))?;
@@ -336,15 +361,9 @@ fn web(layout: Layout) -> String {
     );
     match layout {
         Layout::Group => format!("<group id=\"web\">{address}{site}</group>"),
+        Layout::Portblock => format!("<group id=\"web\">{}</group>", portblock::around(&(address + &site))),
         Layout::Clone => format!("{address}<clone id=\"sites\">{site}</clone>"),
     }
-}
-
-/// Moves the address, and with it a group, to a host. Returns when nothing is under way.
-pub(crate) fn relocate(lab: &Lab, layout: Layout, to: usize) -> Result<()> {
-    let resource = if layout == Layout::Group { "web" } else { "vip" };
-    lab.sh_ok(Endpoint::Host(1), &format!("crm_resource --move --resource {resource} --node {}", host_name(to)))?;
-    lab.sh_ok(Endpoint::Host(1), "crm_resource --wait --timeout=60").map(drop)
 }
 
 /// Sets a section of the configuration.
@@ -356,7 +375,7 @@ fn put(lab: &Lab, scope: &str, xml: &str) -> Result<()> {
     Ok(())
 }
 
-fn attributes(id: &str, values: &[(&str, String)]) -> String {
+pub(crate) fn attributes(id: &str, values: &[(&str, String)]) -> String {
     format!("<instance_attributes id=\"{id}-a\">{}</instance_attributes>", pairs(id, values))
 }
 
@@ -368,7 +387,7 @@ fn pairs(id: &str, values: &[(&str, String)]) -> String {
 }
 
 /// Waits until all hosts are online and all resources run. Returns the owner.
-pub(crate) fn settled(lab: &Lab, hosts: usize, via: usize, poller: &HttpPoller) -> Result<usize> {
+fn settled(lab: &Lab, hosts: usize, via: usize, poller: &HttpPoller) -> Result<usize> {
     online(lab, hosts, via)?;
     let calm = || is_calm(lab, via);
     wait_for("Pacemaker to come to rest", FORMING, calm).with_context(|| overview(lab, via))?;
@@ -399,7 +418,7 @@ fn cut(lab: &Lab, poller: &HttpPoller, owner: usize, layout: Layout, fault: Faul
     let log = |host: usize| lab.get(host, LOG).map(|text| clock.lines(&text));
     let address_up = "Result of start operation for vip";
     let (web_begins, last) = match layout {
-        Layout::Group => {
+        Layout::Group | Layout::Portblock => {
             ("Requesting local execution of start operation for site", "Result of start operation for site")
         }
         Layout::Clone => (address_up, address_up),

@@ -1,5 +1,5 @@
-//! Debian's Patroni with etcd on three hosts, with `synchronous_mode`. A callback moves the service's address
-//! with the same agent that rgmanager uses.
+//! Debian's Patroni with etcd on three hosts, with `synchronous_mode`. Either a callback moves the service's address
+//! with the same agent that rgmanager uses, or HAProxy on a fourth host has that address.
 
 use anyhow::{Context, Result};
 use lab::cluster::SERVICE_ADDRESS;
@@ -7,20 +7,25 @@ use lab::database::{PASSWORD, USER};
 use lab::{Endpoint, Lab, LabOptions, Nic, host_name, image_has, wait_for};
 
 use crate::database::{LIMIT, Suite};
+use crate::peers::Peer;
 
 const HOSTS: [usize; 3] = [1, 2, 3];
+/// Never fails, so the figures with HAProxy leave out the failover of HAProxy itself.
+const PROXY_HOST: usize = 4;
 
-/// The defaults, and the lowest values that Patroni's manual allows ("Dynamic configuration settings").
-pub(crate) const TIMEOUTS: [(&str, &str); 2] = [
-    ("Patroni", "ttl: 30, loop_wait: 10, retry_timeout: 10"),
-    ("Patroni, tuned", "ttl: 20, loop_wait: 1, retry_timeout: 3"),
-];
+const DEFAULT_TIMEOUTS: &str = "ttl: 30, loop_wait: 10, retry_timeout: 10";
+/// The lowest values that Patroni's manual allows ("Dynamic configuration settings").
+const SHORTEST_TIMEOUTS: &str = "ttl: 20, loop_wait: 1, retry_timeout: 3";
 
 /// The driver `testing` writes the timeout to the device, because the lab's watchdog has no ioctls. Patroni's default
 /// is 5 s less than `ttl`.
 const WATCHDOG: &str = "watchdog: {mode: required, driver: testing, device: /dev/watchdog0}\n";
 
 const DROP_IN: &str = "[Unit]\nWants=callback.socket\n[Service]\nExecStartPre=-+/bin/chown postgres /dev/watchdog0\n";
+
+/// Continues the section `postgresql`.
+const CALLBACKS: &str = "  callbacks: {on_start: /usr/local/bin/relay, on_stop: /usr/local/bin/relay, \
+    on_role_change: /usr/local/bin/relay}\n";
 
 const CALLBACK: &str = "#!/bin/sh
 case $1:$2 in on_stop:*) verb=stop ;; *:master | *:primary) verb=start ;; *) verb=stop ;; esac
@@ -56,14 +61,31 @@ fn configuration(host: usize, timeouts: &str) -> String {
           pg_hba: ['local all all peer', 'host all,replication all all scram-sha-256']\n  \
           basebackup: {{checkpoint: fast}}\n  \
           authentication:\n    superuser: {{username: postgres, password: lab}}\n    \
-            replication: {{username: replicator, password: lab}}\n  \
-          callbacks: {{on_start: /usr/local/bin/relay, on_stop: /usr/local/bin/relay, \
-            on_role_change: /usr/local/bin/relay}}\n"
+            replication: {{username: replicator, password: lab}}\n"
     )
 }
 
+/// The checks and timeouts are those of the `haproxy.cfg` that Patroni ships.
+fn start_proxy(lab: &Lab) -> Result<()> {
+    let server = |host| format!("server node{host} {}:5432 maxconn 100 check port 8008\n", Nic::Ring0.address(host));
+    let settings = format!(
+        "global\nmaxconn 100\n\
+         defaults\nmode tcp\nretries 2\ntimeout client 30m\ntimeout connect 4s\ntimeout server 30m\ntimeout check 5s\n\
+         listen stats\nmode http\nbind *:7000\nstats enable\nstats uri /\n\
+         listen primary\nbind {SERVICE_ADDRESS}:5432\noption httpchk\nhttp-check expect status 200\n\
+         default-server inter 3s fall 3 rise 2 on-marked-down shutdown-sessions\n{}",
+        HOSTS.map(server).concat()
+    );
+    lab.put(PROXY_HOST, "/etc/haproxy/haproxy.cfg", settings, 0o644)?;
+    let script =
+        format!("systemctl stop etcd && ip address add {SERVICE_ADDRESS}/24 dev eth0 && systemctl start haproxy");
+    lab.sh_ok(Endpoint::Host(PROXY_HOST), &script).map(drop)
+}
+
 impl Patroni {
-    pub(crate) fn boot(timeouts: &str, has_watchdog: bool) -> Result<Self> {
+    pub(crate) fn boot(peer: Peer, has_watchdog: bool) -> Result<Self> {
+        let timeouts = if peer == Peer::PatroniTuned { SHORTEST_TIMEOUTS } else { DEFAULT_TIMEOUTS };
+        let has_proxy = peer == Peer::PatroniHaproxy;
         let agent = "/usr/lib/ocf/resource.d/heartbeat/IPaddr2";
         let address = format!(
             "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart={agent} start\nExecStop={agent} stop\n\
@@ -73,7 +95,9 @@ impl Patroni {
         let socket = "[Socket]\nListenStream=/run/callback.socket\nSocketUser=postgres\nSocketMode=0600\nAccept=yes\n";
         let callback =
             "[Service]\nStandardInput=socket\nExecStart=/bin/sh -c 'read words; /usr/local/bin/callback $$words'\n";
-        let options = LabOptions::hosts(3).without_bmcs().powered_off().mask("corosync.service").mask("ricci.service");
+        let hosts = if has_proxy { PROXY_HOST } else { HOSTS.len() };
+        let options =
+            LabOptions::hosts(hosts).without_bmcs().powered_off().mask("corosync.service").mask("ricci.service");
         let lab = Lab::create(
             options
                 .file("/etc/systemd/system/service-address.service", address, 0o644)
@@ -97,9 +121,13 @@ impl Patroni {
             );
             lab.put(host, "/etc/default/etcd", etcd, 0o644)?;
             let watchdog = if has_watchdog { WATCHDOG } else { "" };
-            lab.put(host, "/etc/patroni/config.yml", configuration(host, timeouts) + watchdog, 0o644)?;
+            let callbacks = if has_proxy { "" } else { CALLBACKS };
+            lab.put(host, "/etc/patroni/config.yml", configuration(host, timeouts) + callbacks + watchdog, 0o644)?;
         }
         lab.power_on_all()?;
+        if has_proxy {
+            start_proxy(&lab)?;
+        }
         let patroni = Self(lab);
         let account = format!(
             "cd /; runuser -u postgres -- psql -c \"create role {USER} login password '{PASSWORD}'\" \
@@ -135,6 +163,17 @@ impl Suite for Patroni {
         roles.with_context(|| {
             HOSTS.map(|host| self.0.journal(Endpoint::Host(host), "patroni").unwrap_or_default()).concat()
         })
+    }
+
+    /// HAProxy starts with all servers up, and uses a former primary until three of its checks have failed.
+    fn wait_routed(&self) -> Result<()> {
+        if self.0.hosts() < PROXY_HOST {
+            return Ok(());
+        }
+        let wanted = host_name(self.settled()?.0);
+        let script = "curl -sf 'localhost:7000/;csv' | awk -F, '$2 ~ /^node/ && $18 ~ /^UP/ { print $2 }'";
+        let is_routed = || self.0.sh_ok(Endpoint::Host(PROXY_HOST), script).is_ok_and(|up| up.trim() == wanted);
+        wait_for("HAProxy to use only the primary", LIMIT, || is_routed().then_some(()))
     }
 
     fn switch(&self, to: usize) -> Result<()> {

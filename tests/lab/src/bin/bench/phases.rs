@@ -15,6 +15,11 @@ const FIRST_PAGE: Duration = Duration::from_secs(120);
 
 /// A running cluster with a web server.
 pub(crate) trait Contender: Sync {
+    fn lab(&self) -> &Lab;
+    /// Waits until the cluster manager has recorded the connections that are open now.
+    fn wait_connections_recorded(&self) -> Result<()> {
+        Ok(())
+    }
     /// Waits until the cluster is whole and has nothing to do. Returns the owner.
     fn settle(&self) -> Result<usize>;
     /// Lets the owner fail, and waits until another host responds.
