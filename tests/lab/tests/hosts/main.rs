@@ -46,6 +46,7 @@ mod heartbeat;
 mod help;
 mod identity;
 mod installation;
+mod kept_connections;
 mod keys;
 mod leftovers;
 mod lost_addresses;
