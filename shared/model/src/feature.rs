@@ -27,6 +27,10 @@ pub enum Feature {
     DeletedHomes,
     /// A version that removes a node is dropped if that node is lost before the version is active.
     LateLosses,
+    /// After a planned move, the old node finishes its connections.
+    Lingering,
+    /// A switchover waits for the replica while the primary still serves, and pauses the poolers.
+    PreparedSwitchovers,
     /// The attribute `overlap` of a service.
     ServiceOverlap,
 }
@@ -39,6 +43,8 @@ impl Feature {
             | Self::LateSuccessors
             | Self::DeletedHomes
             | Self::LateLosses
+            | Self::Lingering
+            | Self::PreparedSwitchovers
             | Self::ServiceOverlap => 13,
         }
     }
@@ -69,11 +75,18 @@ pub struct Requirement {
     is_used: fn(&Conf) -> bool,
 }
 
-const REQUIREMENTS: &[Requirement] = &[Requirement {
-    attribute: "overlap",
-    feature: Feature::ServiceOverlap,
-    is_used: |conf| conf.services.iter().any(|service| service.overlap.is_some()),
-}];
+const REQUIREMENTS: &[Requirement] = &[
+    Requirement {
+        attribute: "pooler",
+        feature: Feature::PreparedSwitchovers,
+        is_used: |conf| conf.services.iter().filter_map(|it| it.database.as_ref()).any(|it| !it.poolers.is_empty()),
+    },
+    Requirement {
+        attribute: "overlap",
+        feature: Feature::ServiceOverlap,
+        is_used: |conf| conf.services.iter().any(|service| service.overlap.is_some()),
+    },
+];
 
 /// The first attribute of a configuration that a member with this protocol lacks.
 pub fn missing(conf: &Conf, protocol: u8) -> Option<Requirement> {

@@ -32,6 +32,9 @@ pub(super) fn of_alarm(node: &NodeName, alarm: &Alarm) -> Option<Sentence> {
         AlarmKind::Files => {
             sentence!("{name} may run with the wrong configuration or program files after a failover", name = service?)
         }
+        AlarmKind::Pooler => {
+            sentence!("Clients of this PgBouncer may get errors in a switchover of {name}", name = service?)
+        }
         AlarmKind::Certificate => sentence!("Clients will reject the certificate of {name}", name = service?),
         _ => return None,
     })

@@ -259,7 +259,7 @@ fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
     let kind = match alarm.kind {
         AlarmKind::Folder => ProblemKind::Replication,
         AlarmKind::Files => ProblemKind::Failover,
-        AlarmKind::Job | AlarmKind::Certificate => ProblemKind::Upkeep,
+        AlarmKind::Job | AlarmKind::Certificate | AlarmKind::Pooler => ProblemKind::Upkeep,
         _ => ProblemKind::Alarm,
     };
     // The key of a risk is typed, and must not cover another cause.

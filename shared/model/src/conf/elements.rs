@@ -8,6 +8,7 @@ use super::duration::is_duration;
 use super::services::client_checks::{self, CheckKind};
 use super::services::database_access;
 use super::services::databases::{self, DatabaseKind, ReplicationMode};
+use super::services::{overlap, poolers};
 
 /// One element.
 #[derive(Debug, Clone, Copy)]
@@ -387,6 +388,13 @@ const SERVICE: &[Attribute] = &[
         "With 1, the cluster does not kill processes that are left over after the service has stopped.",
     )
     .default("0"),
+    attribute(
+        overlap::DRAIN,
+        Values::Duration,
+        "How long open connections may continue on the old node after a planned move, up to 10 minutes. This \
+             applies if all resources except the IP addresses overlap. With 0, connections are closed.",
+    )
+    .default("30"),
     text(
         "files",
         "Files and folders to keep synchronized, separated by commas. When they change on the node that runs \
@@ -554,6 +562,20 @@ pub const DATABASE: Element = element(
         ),
         text("user_password", "The password of the client account that is set in the user attribute."),
         attribute(
+            overlap::DRAIN,
+            Values::Duration,
+            "How long open transactions may take to finish before a switchover or a restart, up to 10 minutes. \
+                 New connections wait during this time.",
+        )
+        .default("2"),
+        attribute(
+            databases::SWITCHOVER_LAG,
+            Values::Duration,
+            "A switchover begins only when the replica is no further behind than this. Clients wait while the \
+                 replica applies the rest.",
+        )
+        .default("1"),
+        attribute(
             "restart",
             COUNT,
             "A counter: when it increases, the cluster restarts the instances one by one. The command ccs \
@@ -618,6 +640,21 @@ pub const DATABASE_ACCESS: Element = element(
     &[text("rule", "The rule, written like a line of PostgreSQL's pg_hba.conf.")
         .required()
         .example("hostssl shop ann 192.0.2.0/24 scram-sha-256")],
+)
+.repeats();
+
+/// `<pooler>` below a database.
+pub const DATABASE_POOLER: Element = element(
+    poolers::ELEMENT,
+    "A PgBouncer in front of a PostgreSQL database. The cluster pauses it during a switchover or a restart, so \
+         that its clients wait instead of getting errors.",
+    &[
+        text("host", "The machine on which PgBouncer runs. With localhost, every node pauses its own PgBouncer.")
+            .required(),
+        attribute("port", PORT, "The port on which PgBouncer listens.").default("6432"),
+        text("user", "A user that is listed in PgBouncer's admin_users setting.").required(),
+        text("password", "The password of that user."),
+    ],
 )
 .repeats();
 

@@ -332,6 +332,9 @@ pub struct Service {
     /// `allow_leftovers`: processes of its servers may outlive a stop.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allows_leftovers: bool,
+    /// `drain` (`services::overlap::lingering_ms`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain_ms: Option<u64>,
     /// `require_fencing="0"`: it fails over as soon as its addresses no longer answer (`services::without_fencing`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_fencing: bool,
@@ -483,6 +486,7 @@ impl Service {
             guards_starts: false,
             declines_guard: false,
             allows_leftovers: false,
+            drain_ms: None,
             keeps_local_data: false,
             skips_fencing: false,
             overlap: None,

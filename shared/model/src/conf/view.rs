@@ -443,6 +443,7 @@ impl Reader<'_> {
             guards_starts: attribute(GUARD_STARTS).is_some_and(is_true),
             declines_guard: attribute(GUARD_STARTS).is_some_and(|text| !text.is_empty() && !is_true(text)),
             allows_leftovers: attribute(ALLOW_LEFTOVERS).is_some_and(is_true),
+            drain_ms: attribute(overlap::DRAIN).map(parse_duration_ms),
             // Any other word keeps the fencing.
             skips_fencing: attribute(REQUIRE_FENCING)
                 .is_some_and(|text| matches!(text.trim().to_ascii_lowercase().as_str(), "0" | "no" | "off" | "false")),

@@ -131,6 +131,8 @@ pub enum AlarmKind {
     AddressRemoved,
     /// No interface of the node's cluster links has a carrier.
     NoCarrier,
+    /// A PgBouncer of a database cannot be paused.
+    Pooler,
     /// Any other fault, including the kinds of later releases.
     #[serde(other)]
     Other,

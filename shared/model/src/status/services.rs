@@ -23,6 +23,9 @@ pub struct ServiceStatus {
     /// The disabled service, or a copy, failed to stop on this node, and may still run there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unstopped_on: Option<NodeName>,
+    /// The previous owner, while it finishes its connections after a planned move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lingers_on: Option<NodeName>,
     pub restarts: u32,
     /// `None` if the state has not changed since the cluster was formed.
     pub last_transition: Option<Time>,

@@ -132,6 +132,7 @@ fn reference_lists_every_element() {
     push_element(&mut text, "database", &elements::DATABASE);
     push_element(&mut text, "database/setting", &elements::DATABASE_SETTING);
     push_element(&mut text, "database/access", &elements::DATABASE_ACCESS);
+    push_element(&mut text, "database/pooler", &elements::DATABASE_POOLER);
     text.push_str("\n### Attributes of every resource\n\n");
     OF_RESOURCES.iter().for_each(|attribute| push_wrapped(&mut text, "- ", &describe_value(attribute)));
     text.push_str("\n## Elements without effect\n\nThese elements of RHEL 6 are kept and ignored:\n\n");

@@ -94,6 +94,7 @@ impl Cause {
             AlarmKind::Certificate => "certificate-expires",
             AlarmKind::AddressRemoved => "address-removed",
             AlarmKind::NoCarrier => "no-carrier",
+            AlarmKind::Pooler => "pooler",
             _ => "alarm",
         };
         let mut cause = Self::of_node(code, node, alarm.cause.clone()).advise(alarm.remedy.clone());

@@ -1,11 +1,15 @@
 //! The changes of cluster.conf that concern a database: its options and settings, its copies, and its removal.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use model::conf::Document;
+use model::conf::cluster::connectivity::words;
 use model::conf::edit::{AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, Edit, ResourceSpec, ServiceSpec};
 use model::conf::services::database_access;
 use model::conf::services::databases::{self, Database, DatabaseKind};
+use model::conf::services::overlap::DRAIN;
+use model::conf::services::poolers::{self, Pooler};
 use model::conf::types::{Conf, Service};
 use model::ids::{DomainName, NodeName, ServiceName};
 use model::sentence;
@@ -27,6 +31,11 @@ pub struct SettingsChange {
     pub settings: BTreeMap<String, Option<String>>,
     /// All access rules, as the text of a pg_hba.conf.
     pub access: Option<String>,
+    /// All PgBouncers. One without a user or a password keeps its present one.
+    pub poolers: Option<Vec<Pooler>>,
+    /// An empty text restores the default.
+    pub drain: Option<String>,
+    pub switchover_lag: Option<String>,
     /// The number of a rolling restart.
     pub restart: Option<u64>,
 }
@@ -164,6 +173,32 @@ pub fn write_access(rules: &[String]) -> String {
     rules.iter().flat_map(|rule| [rule.as_str(), "\n"]).collect()
 }
 
+/// Reads a list such as `app1, app2:6433 [fd00::7]:6432`. All get the same login.
+pub fn read_poolers(text: &str, user: &str, password: Option<&str>) -> Result<Vec<Pooler>, Invalid> {
+    let read = |word: &str| {
+        let (host, port) = match (word.parse::<SocketAddr>(), word.split_once(':')) {
+            (Ok(address), _) => (address.ip().to_string(), address.port()),
+            (_, Some((host, port))) if !poolers::is_host(word) => (host.to_owned(), port.parse().unwrap_or(0)),
+            _ => (word.to_owned(), poolers::PORT),
+        };
+        if port == 0 || !poolers::is_host(&host) {
+            return Err(invalid("poolers", sentence!("write each PgBouncer as HOST or HOST:PORT, not: {word}", word)));
+        }
+        Ok(Pooler { host, port, user: user.trim().to_owned(), password: password.map(str::to_owned) })
+    };
+    words(text).map(read).collect()
+}
+
+fn pooler_element(pooler: &Pooler, present: &[Pooler]) -> Result<ResourceSpec, Invalid> {
+    let known = present.iter().find(|it| it.has_address_of(pooler));
+    let user = Some(&pooler.user).filter(|user| !user.is_empty()).or(known.map(|it| &it.user));
+    let user = user.ok_or_else(|| invalid("pooler_user", sentence!("enter a user from PgBouncer's admin_users")))?;
+    let same_user = || known.into_iter().chain(present).find(|it| it.user == *user)?.password.as_deref();
+    let password = pooler.password.as_deref().or_else(same_user).unwrap_or_default();
+    let port = pooler.port.to_string();
+    Ok(element(poolers::ELEMENT, &[("host", &pooler.host), ("port", &port), ("user", user), ("password", password)]))
+}
+
 /// The edit for changed options and settings.
 pub fn change(document: &Document, conf: &Conf, name: &ServiceName, change: &SettingsChange) -> Result<Edit, Invalid> {
     let (_, present, offer) = find(conf, name)?;
@@ -177,6 +212,21 @@ pub fn change(document: &Document, conf: &Conf, name: &ServiceName, change: &Set
         own.attributes.insert("mode".into(), input::mode(offer, text)?.name().into());
     }
     own.attributes.extend(change.restart.map(|number| ("restart".to_owned(), number.to_string())));
+    for (attribute, value) in [(DRAIN, &change.drain), (databases::SWITCHOVER_LAG, &change.switchover_lag)] {
+        match value.as_deref().map(str::trim) {
+            Some("") => drop(own.attributes.remove(attribute)),
+            Some(value) => drop(own.attributes.insert(attribute.into(), value.into())),
+            None => {}
+        }
+    }
+    if let Some(wanted) = &change.poolers {
+        let elements = |all: &[Pooler]| all.iter().map(|it| pooler_element(it, &present.poolers)).collect();
+        let new: Result<Vec<_>, _> = elements(wanted);
+        if new != elements(&present.poolers) {
+            own.children.retain(|child| child.kind != poolers::ELEMENT);
+            own.children.extend(new?);
+        }
+    }
     // Unchanged rules keep their place among the settings.
     if let Some(rules) = change.access.as_deref().map(read_access).transpose()?.filter(|it| *it != present.access) {
         if offer.kind != DatabaseKind::Postgresql {

@@ -262,6 +262,7 @@ fn service_attributes(service: &Service) -> Attributes {
             service.guards_starts.then_some("1").or(service.declines_guard.then_some("0")).map(str::to_owned),
         ),
         ("allow_leftovers", service.allows_leftovers.then(|| "1".to_owned())),
+        ("drain", service.drain_ms.map(|limit_ms| (limit_ms / 1000).to_string())),
         ("local_data", service.keeps_local_data.then(|| "1".to_owned())),
         ("require_fencing", service.skips_fencing.then(|| "0".to_owned())),
         ("overlap", service.overlap.map(|overlap| overlap.name().to_owned())),

@@ -14,6 +14,7 @@ use crate::conf::secrets::masking;
 use crate::conf::secrets::sealed::referred;
 use crate::conf::services::client_checks::ClientCheck;
 use crate::conf::services::placement::{Dimension, PlacementRule, Size, write_names};
+use crate::conf::services::poolers::Pooler;
 use crate::conf::services::tags;
 use crate::conf::services::without_fencing::START_ALONE_DEFAULT_MS;
 use crate::conf::types::{
@@ -353,6 +354,16 @@ fn diff_database(changes: &mut Changes, subject: &Value, old: &Service, new: &Se
     match (&old.database, &new.database) {
         (Some(before), Some(after)) if before.name == after.name => {
             changes.compare_attributes(subject, &given(&before.attributes), &given(&after.attributes));
+            let poolers = |all: &[Pooler]| {
+                all.iter().map(|it| format!("{}@{it}", it.user)).reduce(|all, one| format!("{all}, {one}"))
+            };
+            changes.compare_option(subject, "PgBouncer", &poolers(&before.poolers), &poolers(&after.poolers));
+            for pooler in &after.poolers {
+                let Some(earlier) = before.poolers.iter().find(|it| it.has_address_of(pooler)) else { continue };
+                let name = format!("password of PgBouncer {pooler}");
+                let [old, new] = [earlier, pooler].map(|it| it.password.as_deref().unwrap_or_default());
+                changes.compare_values(subject, &[(&*name, old)].into(), &[(&*name, new)].into(), |_, _| true);
+            }
             // A version without the ID keeps it.
             changes.compare_option(subject, "data ID", &old.data_id, &new.data_id.or(old.data_id));
             changes.compare_values(
@@ -396,6 +407,7 @@ fn diff_service(changes: &mut Changes, subject: &Value, old: &Service, new: &Ser
     changes.compare(subject, "recovery", &old.recovery.name(), &new.recovery.name());
     changes.compare(subject, "max restarts", &old.max_restarts, &new.max_restarts);
     changes.compare(subject, "restart expire time (ms)", &old.restart_expire_ms, &new.restart_expire_ms);
+    changes.compare_option(subject, "drain (ms)", &old.drain_ms, &new.drain_ms);
     let list = |names: &[ServiceName]| Some(write_names(names)).filter(|text| !text.is_empty());
     changes.compare_option(subject, "depends on", &list(&old.depend), &list(&new.depend));
     changes.compare_option(subject, "starts after", &list(&old.rules.after), &list(&new.rules.after));

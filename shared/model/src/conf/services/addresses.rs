@@ -5,11 +5,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use super::start_order::start_order;
 use crate::agents::footprint::{FootprintItem, things};
 use crate::conf::finding::{ConfLocation, Finding, Severity};
+use crate::conf::types::Service;
 use crate::conf::{LoadedConf, view};
 use crate::ids::ServiceName;
 use crate::sentence;
+
+/// The floating IP addresses of a service.
+pub fn addresses_of(service: &Service) -> Vec<IpAddr> {
+    let address = |thing| if let FootprintItem::Address(address) = thing { Some(address) } else { None };
+    start_order(service).into_iter().flat_map(things).filter_map(address).collect()
+}
 
 /// Whether `address` is in the network `own`/`prefix`.
 pub fn is_in_subnet(address: IpAddr, own: IpAddr, prefix: u8) -> bool {

@@ -10,8 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use super::data_id::{self, DATA_ID};
 use super::database_access;
+use super::overlap::DRAIN;
+use super::poolers::Pooler;
 use crate::conf::cluster::connectivity::words;
 use crate::conf::document::ElementId;
+use crate::conf::duration::parse_duration_ms;
 use crate::conf::types::{Conf, Node, Service};
 use crate::conf::view::Reader;
 use crate::ids::NodeName;
@@ -21,6 +24,9 @@ pub const ELEMENT: &str = "database";
 
 /// The name of its children: `<setting name= value=>`.
 pub const SETTING: &str = "setting";
+
+/// The attribute for `Database::switchover_lag_ms`.
+pub const SWITCHOVER_LAG: &str = "switchover_lag";
 
 /// One database, with its defaults filled in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +43,8 @@ pub struct Database {
     /// The valid lines of pg_hba.conf, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub access: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub poolers: Vec<Pooler>,
     /// The settings of the server, for all copies.
     pub settings: BTreeMap<String, String>,
     /// All attributes that are not empty, as written, except `data_id`.
@@ -135,6 +143,16 @@ impl Database {
         self.attribute("restart").and_then(|number| number.parse().ok()).unwrap_or(0)
     }
 
+    /// How long open transactions may take to end before a planned demotion.
+    pub fn drain_ms(&self) -> u64 {
+        self.attribute(DRAIN).map_or(2_000, parse_duration_ms)
+    }
+
+    /// How far the replay of the next primary may be behind when a switchover begins.
+    pub fn switchover_lag_ms(&self) -> u64 {
+        self.attribute(SWITCHOVER_LAG).map_or(0, parse_duration_ms).max(1_000)
+    }
+
     /// Changes with the settings and with each rolling restart. Either makes the copies try refused settings again.
     pub fn settings_id(&self) -> String {
         let lines: String = self.settings.iter().flat_map(|(name, value)| [name.as_str(), "=", value, "\n"]).collect();
@@ -174,19 +192,21 @@ impl Reader<'_> {
         let settings = document.children_named(element, SETTING).filter_map(|setting| {
             Some((self.text(setting, "name")?.to_owned(), self.text(setting, "value").unwrap_or_default().to_owned()))
         });
+        let settings = settings.collect();
         let rules =
             document.children_named(element, database_access::ELEMENT).filter_map(|rule| self.text(rule, "rule"));
         let rules =
             rules.filter_map(|rule| database_access::parse(rule).ok()).filter(|rule| !rule.is_empty()).collect();
         Some(Database {
             access: rules,
+            poolers: self.read_poolers(element),
             name: self.text(element, "name").filter(|name| is_valid_name(name))?.to_owned(),
             kind,
             mode: if kind.is_like_redis() { ReplicationMode::Async } else { mode },
             port,
             source: self.text(element, "source").map(NodeName::from),
             clients: self.text(element, "clients").into_iter().flat_map(words).map(str::to_owned).collect(),
-            settings: settings.collect(),
+            settings,
             attributes: given.filter(|(name, value)| !value.is_empty() && name != DATA_ID).collect(),
         })
     }

@@ -12,6 +12,7 @@ pub mod ldirectord;
 pub mod overlap;
 pub mod placement;
 pub(super) mod placement_index;
+pub mod poolers;
 pub mod prerequisites;
 pub mod probe_port;
 pub mod replicated;

@@ -4,8 +4,6 @@
 //! Used by the engine, which starts them on the other nodes first, and by the check of cluster.conf. An address, a disk
 //! or a virtual machine never overlaps, even if it is marked.
 
-use std::net::IpAddr;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -108,10 +106,25 @@ pub(in crate::conf) fn mark_servers(service: &mut Service, excepted: &[&Resource
     mark(&mut service.tree, overlap, excepted);
 }
 
-/// The floating IP addresses, which an overlapping server may bind before they arrive.
-pub fn addresses(service: &Service) -> Vec<IpAddr> {
-    let address = |thing| if let FootprintItem::Address(address) = thing { Some(address) } else { None };
-    start_order(service).into_iter().flat_map(things).filter_map(address).collect()
+/// The attribute of a service or a database that limits the wait for its clients in a planned move.
+pub const DRAIN: &str = "drain";
+
+/// The default of `DRAIN` for a service.
+const DRAIN_MS: u64 = 30_000;
+
+/// The highest `DRAIN`. A node that shuts down must have stopped its services within 15 minutes.
+pub const DRAIN_MAX_MS: u64 = 600_000;
+
+/// How long the old node finishes its connections after a planned move. `None`: it cannot, because more than the
+/// addresses must stop first.
+pub fn lingering_ms(service: &Service) -> Option<u64> {
+    let part = overlapping(service);
+    let shared = start_order(&part);
+    let mut single = start_order(service);
+    single.retain(|resource| resource.kind != probe_port::ELEMENT && shared.iter().all(|it| it.name != resource.name));
+    let has_only_addresses = !single.is_empty() && single.iter().all(|resource| resource.kind == "ip");
+    let may_linger = has_only_addresses && !shared.is_empty() && service.database.is_none() && !service.promotes();
+    Some(service.drain_ms.unwrap_or(DRAIN_MS).min(DRAIN_MAX_MS)).filter(|limit_ms| may_linger && *limit_ms > 0)
 }
 
 /// The service with only the resources that can run on two nodes. Children of other resources are omitted too.
@@ -241,6 +254,25 @@ mod tests {
         assert_eq!(services("", "always"), 1);
         assert_eq!(services("", "move"), 0);
         assert_eq!(services("exclusive='1'", "always"), 0);
+    }
+
+    #[test]
+    fn service_lingers_only_if_everything_but_its_addresses_overlaps() {
+        let (address, web) = ("<ip address='10.0.0.1'/>", "<apache name='web' __overlap='move'/>");
+        for (attributes, inside, expected) in [
+            ("", format!("{address}{web}"), Some(30_000)),
+            ("drain='2m'", format!("{address}<ip address='fd00::1'/>{web}"), Some(120_000)),
+            ("drain='0'", format!("{address}{web}"), None),
+            ("", format!("{address}{web}<script name='a' file='/etc/init.d/a'/>"), None),
+            ("", format!("<ip address='10.0.0.1'>{web}</ip>"), None),
+            ("", address.to_owned(), None),
+            ("", web.to_owned(), None),
+        ] {
+            let text = format!(
+                "<cluster name='c' config_version='1'><rm><service name='web' {attributes}>{inside}</service></rm></cluster>"
+            );
+            assert_eq!(lingering_ms(&crate::conf::load(&text).conf.unwrap().services[0]), expected, "{text}");
+        }
     }
 
     #[test]

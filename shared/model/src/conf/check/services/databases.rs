@@ -8,19 +8,20 @@ use crate::conf::check::spelling::hint_of;
 use crate::conf::check::{Context, Rule};
 use crate::conf::cluster::connectivity::words;
 use crate::conf::document::ElementId;
-use crate::conf::elements::DATABASE;
+use crate::conf::duration::parse_duration_ms;
+use crate::conf::elements::{DATABASE, DATABASE_POOLER};
 use crate::conf::secrets::masking;
 use crate::conf::services::backups::{self, Backup};
 use crate::conf::services::data_id::DATA_ID;
-use crate::conf::services::database_access;
 use crate::conf::services::databases::{Database, DatabaseKind, ELEMENT, ReplicationMode, SETTING, is_valid_name};
+use crate::conf::services::{database_access, overlap, poolers};
 use crate::conf::types::{Conf, Service};
 use crate::conf::{Finding, LoadedConf, Severity};
 use crate::ids::ServiceName;
 use crate::sentence;
 use crate::sentence::Sentence;
 
-pub(in crate::conf::check) const RULES: &[Rule] = &[check_elements, check_services];
+pub(in crate::conf::check) const RULES: &[Rule] = &[check_elements, check_services, check_drains];
 
 const RULE: &str = "database";
 
@@ -33,13 +34,16 @@ fn check_elements(ctx: &mut Context<'_>) {
             let parent = document.parent(element).unwrap_or(rm);
             let is_in_place = match name {
                 ELEMENT => document.name(parent) == "service" && document.parent(parent) == Some(rm),
-                _ => matches!(name, SETTING | database_access::ELEMENT) == (document.name(parent) == ELEMENT),
+                _ => {
+                    matches!(name, SETTING | database_access::ELEMENT | poolers::ELEMENT)
+                        == (document.name(parent) == ELEMENT)
+                }
             };
             if !is_in_place {
                 let text = sentence!("<{name}> cannot be inside <{parent}>", name, parent = document.name(parent));
                 let hint = sentence!(
-                    "put <database> directly under a <service> in <rm>; it can contain only <setting> and \
-                         <access>"
+                    "put <database> directly under a <service> in <rm>; it can contain only <setting>, \
+                         <access> and <pooler>"
                 );
                 ctx.error(RULE, document.place(element), text, hint);
             } else if name == ELEMENT && document.child(parent, ELEMENT) != Some(element) {
@@ -49,6 +53,7 @@ fn check_elements(ctx: &mut Context<'_>) {
                 check_attributes(ctx, element);
                 check_settings(ctx, element);
                 check_access(ctx, element);
+                check_poolers(ctx, element);
                 check_backup(ctx, element);
                 databases.push(element);
             }
@@ -148,6 +153,42 @@ fn check_access(ctx: &mut Context<'_>, database: ElementId) {
             Err(hint) => hint,
         };
         ctx.error(RULE, document.place(element), sentence!("the access rule is not valid"), hint);
+    }
+}
+
+fn check_poolers(ctx: &mut Context<'_>, database: ElementId) {
+    let document = ctx.document;
+    let kind = ctx.text(database, "type").and_then(DatabaseKind::parse).unwrap_or_default();
+    for element in document.children_named(database, poolers::ELEMENT) {
+        let missing = ["host", "user"].into_iter().find(|name| ctx.text(element, name).is_none());
+        let unknown = document.attributes(element).iter().find(|(name, _)| DATABASE_POOLER.attribute(name).is_none());
+        let hint = if kind != DatabaseKind::Postgresql {
+            sentence!("PgBouncer works only with PostgreSQL")
+        } else if let Some((name, _)) = unknown {
+            sentence!("remove the attribute {name}; use host, port, user and password", name)
+        } else if let Some(parameter) = missing {
+            sentence!("{parameter} is required", parameter)
+        } else if !ctx.text(element, "host").is_some_and(poolers::is_host) || ctx.text(element, "port") == Some("0") {
+            sentence!("enter a host name or an IP address as the host, and a port from 1 to 65535")
+        } else {
+            continue;
+        };
+        ctx.error(RULE, document.place(element), sentence!("the PgBouncer entry is not valid"), hint);
+    }
+}
+
+/// Services have the same attribute as databases.
+fn check_drains(ctx: &mut Context<'_>) {
+    let document = ctx.document;
+    for element in
+        ["/cluster/rm/service", "/cluster/rm/service/database"].into_iter().flat_map(|it| document.select(it))
+    {
+        let Some(value) = ctx.text(element, overlap::DRAIN) else { continue };
+        if parse_duration_ms(value) > overlap::DRAIN_MAX_MS {
+            let text = sentence!("drain=\"{value}\" is longer than 10 minutes", value);
+            let hint = sentence!("enter a shorter time in whole seconds or minutes, such as 30s or 5m");
+            ctx.error("drain", document.attribute_place(element, overlap::DRAIN), text, hint);
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use crate::conf::check::{Context, Rule};
 use crate::conf::document::ElementId;
 use crate::conf::elements::OF_RESOURCES;
 use crate::conf::services::ldirectord::{self, Fault};
-use crate::conf::services::{client_checks, database_access, databases, placement, start_order};
+use crate::conf::services::{client_checks, database_access, databases, placement, poolers, start_order};
 use crate::conf::types::{Isolation, Resource};
 use crate::conf::view::{self, LocatedResource};
 use crate::ids::ResourceName;
@@ -61,7 +61,12 @@ fn tree_elements(ctx: &Context<'_>) -> Vec<ElementId> {
     let is_other = |name: &str| {
         matches!(
             name,
-            "action" | client_checks::ELEMENT | databases::ELEMENT | databases::SETTING | database_access::ELEMENT
+            "action"
+                | client_checks::ELEMENT
+                | databases::ELEMENT
+                | databases::SETTING
+                | database_access::ELEMENT
+                | poolers::ELEMENT
         )
     };
     let is_rule = |element: ElementId| {
