@@ -7,6 +7,7 @@
 //! server again after it has reported `Failed`: the engine repeats the job.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use model::conf::services::databases::Database;
 use model::ids::{NodeId, NodeName};
@@ -35,6 +36,18 @@ pub struct Job {
     pub refused_settings: BTreeMap<String, String>,
     /// The primary does not follow `refused_settings`. Only a standby that fails keeps it from restarting.
     pub has_older_primary: bool,
+    pub switchover: Option<SwitchoverStep>,
+}
+
+/// What a primary does for its clients in planned work. A failure replaces the job with one that lacks this.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SwitchoverStep {
+    /// With `Role::Primary`: keep serving, and report in `Observation::ready_successor` whether the standby on this
+    /// node could take over at once.
+    Prepare(NodeName),
+    /// With `Role::Demote`: first pause the poolers, hold new connections to these addresses, and let open
+    /// transactions end, for up to `Database::drain_ms`.
+    Drain(Vec<IpAddr>),
 }
 
 /// The data with which `Role::Create` begins a lineage.
@@ -136,6 +149,9 @@ pub struct Observation {
     /// Comes with `Condition::Diverged`, which members of every release refuse to promote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stray: Option<StrayCopy>,
+    /// The standby of `SwitchoverStep::Prepare`, while it is close enough to the primary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready_successor: Option<NodeName>,
 }
 
 /// What a copy is. Every condition but `Primary` and `Failed` states that the copy cannot acknowledge a commit.
@@ -183,7 +199,14 @@ pub struct Link {
 
 impl From<Condition> for Observation {
     fn from(condition: Condition) -> Self {
-        Self { condition, needs_restart: false, figures: Box::default(), timeline: None, stray: None }
+        Self {
+            condition,
+            needs_restart: false,
+            figures: Box::default(),
+            timeline: None,
+            stray: None,
+            ready_successor: None,
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The interface of the engine: all events that it accepts, and all actions that it returns.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::attributes::AttributeChange;
@@ -91,6 +92,8 @@ pub enum Event {
     /// A client check of a service on this node has failed for long enough. It counts as a failed resource with the
     /// name `check`.
     ClientCheckFailed { service: ServiceName, check: ResourceName, cause: String },
+    /// The answer to `Action::FinishConnections`.
+    ConnectionsFinished { instance: ServiceName },
     /// This node's service network is up, or its link is down. Assumed up until the first such event.
     ServiceLinkChanged { works: bool },
     /// This node reached or lost a connectivity target, or has new response times. `silent`: no target responded to
@@ -205,6 +208,8 @@ pub struct Run {
     /// For a stop: the service moves, and its overlapping resources or a copy of its database run on the next node.
     /// New connections wait for that node.
     pub hands_over: bool,
+    /// For the stop of an address: its open connections may continue for this long, until `Action::EndLingering`.
+    pub lingering_ms: Option<u64>,
 }
 
 /// An action for the driver of this node.
@@ -220,6 +225,11 @@ pub enum Action {
     RunAgent { id: RunId, run: Box<Run> },
     /// Kill the process group of a run; `RunFinished` is still delivered.
     AbortRun { id: RunId },
+    /// The next owner serves the addresses: take no new connections, and ask the `servers` to finish the open ones.
+    /// Answered by `ConnectionsFinished` when none is left, or after `limit_ms`.
+    FinishConnections { servers: Arc<Service>, addresses: Vec<IpAddr>, limit_ms: u64 },
+    /// Close the connections that are left, and forget the addresses. Not answered.
+    EndLingering { instance: ServiceName, addresses: Vec<IpAddr> },
     /// Run all devices of a fence method in order; answered by `FenceFinished`.
     RunFence { id: FenceId, victim: NodeName, method: FenceMethod },
     /// Query the power of a lost guest from its hypervisors; answered by `GuestQueried`.

@@ -73,6 +73,8 @@ pub enum Message {
     Progress { service: ServiceName, epoch: Epoch, resources: Vec<ResourceStatus> },
     /// The owner has stopped these resources, which a newer configuration removed from the service.
     Cleared { service: ServiceName, leftovers: Vec<Leftover> },
+    /// The sender no longer finishes connections of this service.
+    LingeringEnded { service: ServiceName },
     /// The sender knows that this virtual machine migrates to it. The owner waits for that.
     GuestExpected { service: ServiceName, epoch: Epoch },
     /// The connectivity targets as seen by the sender, and which of them it has reached or lost since its last
@@ -459,6 +461,7 @@ impl Message {
     pub fn feature(&self) -> Option<Feature> {
         match self {
             Self::ReleaseUnsupported { .. } => Some(Feature::UnsupportedNodes),
+            Self::LingeringEnded { .. } => Some(Feature::Lingering),
             _ => None,
         }
     }

@@ -372,6 +372,7 @@ impl Engine {
                 }
                 self.send_reports(now, reports, out);
             }
+            Event::ConnectionsFinished { instance } => self.runner.handle_connections_finished(&instance),
             Event::ServiceLinkChanged { works } => {
                 self.addresses.probe_soon(now);
                 self.handle_service_link(now, works, out);
@@ -589,6 +590,9 @@ impl Engine {
             Message::Cleared { service, leftovers } => {
                 self.fold(out, |state, _, _| state.fold_cleared(from, &service, &leftovers));
             }
+            Message::LingeringEnded { service } => {
+                self.fold(out, |state, _, _| state.fold_lingering_ended(from, &service))
+            }
             Message::GuestExpected { service, epoch } => {
                 self.fold(out, |state, _, _| state.fold_guest_expected(from, &service, epoch));
             }
@@ -770,6 +774,9 @@ impl Engine {
                 }
                 LocalReport::Cleared { service, leftovers } => {
                     self.offer_report(now, Message::Cleared { service, leftovers }, false, out)
+                }
+                LocalReport::LingeringEnded { service } => {
+                    self.offer_report(now, Message::LingeringEnded { service }, false, out)
                 }
                 LocalReport::Copy { service, copy, is_known } => {
                     self.offer_report(now, Message::Copy { at: now, incarnation, service, copy }, is_known, out)

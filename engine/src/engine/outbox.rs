@@ -34,6 +34,7 @@ enum Aspect {
     Parts,
     Resources,
     Leftovers,
+    Lingering,
     Disk,
     Roster,
 }
@@ -116,6 +117,7 @@ fn topic(message: &Message) -> Option<Topic> {
         Message::Addresses { service, .. } => Topic::Service(service.clone(), Aspect::Addresses),
         Message::Progress { service, .. } => Topic::Service(service.clone(), Aspect::Resources),
         Message::Cleared { service, .. } => Topic::Service(service.clone(), Aspect::Leftovers),
+        Message::LingeringEnded { service } => Topic::Service(service.clone(), Aspect::Lingering),
         Message::GuestExpected { service, .. } => Topic::Service(service.clone(), Aspect::Guest),
         Message::Report(report) => match report.outcome {
             ReportOutcome::Started | ReportOutcome::StartFailed { .. } => {

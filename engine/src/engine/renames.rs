@@ -18,6 +18,7 @@ pub(super) fn update_report(renames: &Renames, message: &mut Message) {
         | Message::Yielded { service, .. }
         | Message::Copy { service, .. }
         | Message::GuestExpected { service, .. }
+        | Message::LingeringEnded { service }
         | Message::Cleared { service, .. } => {
             renames::follow(renames, service);
         }

@@ -92,6 +92,7 @@ impl ReplicatedState {
         self.note_instances(before, conf);
         self.note_leftovers(before, conf);
         self.end_copies(before, conf);
+        self.cut_lingering_of_changed(before, conf);
         self.forget_failures_outside_domains(conf);
         self.resume_returned(conf);
         for service in &conf.services {

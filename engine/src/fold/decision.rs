@@ -1,6 +1,7 @@
 //! Applies lawful decisions and reports of owners, and their consequences: finished requests, removed services.
 
 use model::conf::types::Conf;
+use model::feature::Feature;
 use model::ids::{NodeId, RequestId, ServiceName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
@@ -39,6 +40,9 @@ impl ReplicatedState {
                     self.note_search(service, &reason, *to);
                 }
                 self.step(at, conf, service, folded, |record, step| record.stop(step, *after, reason));
+                if self.supports(Feature::Lingering) {
+                    self.step(at, conf, service, folded, ServiceRecord::begin_lingering);
+                }
             }
             Decision::Migrate { service, to, .. } => {
                 self.note_search(service, &reason, *to);
@@ -47,6 +51,9 @@ impl ReplicatedState {
             }
             Decision::Prepare { service, on, .. } => {
                 self.step(at, conf, service, folded, |record, step| record.prepare(step, *on, reason));
+                if self.supports(Feature::PreparedSwitchovers) {
+                    self.step(at, conf, service, folded, |record, step| record.begin_switchover(step));
+                }
             }
             Decision::Settle { service, state, .. } if conf.services_with_copies().contains(service) => {
                 self.step(at, conf, service, folded, |record, step| record.settle_copies(step, *state, reason));
@@ -59,7 +66,12 @@ impl ReplicatedState {
             }
             Decision::Roster { service, change, .. } => self.fold_roster((at, conf, service), change, folded),
             Decision::Stable { service, .. } => self.step(at, conf, service, folded, ServiceRecord::confirm_stable),
-            Decision::Decline { service, .. } => self.fold_decline(at, conf, service, folded),
+            Decision::Decline { service, .. } => {
+                self.fold_decline(at, conf, service, folded);
+                if self.supports(Feature::PreparedSwitchovers) {
+                    self.step(at, conf, service, folded, ServiceRecord::decline_switchover);
+                }
+            }
             Decision::Fence { victim, by, method, attempt } => {
                 self.fold_fence(at, conf, *victim, *by, *method, *attempt, reason, folded);
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use model::attributes::Attributes;
 use model::conf::types::{Conf, Service};
+use model::feature::Feature;
 use model::ids::{ConfVersion, NodeId, ServiceName, Time};
 use model::placement::level;
 use model::rhel6_text::{ResultCode, ServiceState};
@@ -320,6 +321,9 @@ impl ReplicatedState {
         let mut member = Member::from_hello(hello, false);
         member.forget_granted(from, &self.services);
         self.members.insert(from, member);
+        if !self.supports(Feature::Lingering) {
+            self.forget_unsupported_moves();
+        }
         if let Some(rejoin) = rejoin {
             self.fold_rejoin(conf, (from, hello), rejoin, is_unseen, folded);
         }
@@ -431,6 +435,7 @@ impl ReplicatedState {
             return;
         };
         member.restarting = true;
+        self.cut_lingering_with(from);
         let name = node_name(conf, from);
         let text = sentence!("rgmanager on {name} is about to restart", name);
         folded.fact(at, Subject::Node(name), FactSeverity::Info, FactKind::NodeLeft, text, None);

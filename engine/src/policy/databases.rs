@@ -58,14 +58,10 @@ fn awaits_upgrade(view: DatabaseView<'_>, owner: NodeId, to: NodeId, reason: &Re
 }
 
 impl ServiceView<'_> {
-    /// For a service that is starting or started. `decided`: its next step if it had no database.
-    pub(super) fn decide_database(&self, load: &Load<'_>, now: Time, decided: NextStep) -> NextStep {
-        let Some(view) = self.state.database(self.conf, self.name) else { return decided };
-        let Some(owner) = self.record.owner.filter(|_| !self.record.frozen) else { return NextStep::Rest };
-        if view.replication.vacancy.is_some() {
-            let stop = decided.decision().filter(|(decision, _)| matches!(decision, Decision::Stop { .. }));
-            return stop.or_else(|| self.stop(AfterStop::Recover, because(DatabaseReason::PrimaryStopped))).into();
-        }
+    /// For a service that is started: turns a move that its database cannot make now into a wait.
+    pub(super) fn hold_database_move(&self, load: &Load<'_>, owner: NodeId, decided: NextStep) -> NextStep {
+        let view = self.state.database(self.conf, self.name).filter(|view| view.replication.vacancy.is_none());
+        let Some(view) = view else { return decided };
         let has_successor = || self.others(view.service, load).next().is_some();
         // The primary of a node in standby stays until a standby has caught up.
         let awaits_standby = |reason: &Reason| {
@@ -77,7 +73,7 @@ impl ServiceView<'_> {
             let lacks_room = self.record.order.is_none() && !view.replication.figures_pass(to, CopyFigures::has_room);
             if lacks_room { Some(PrimaryObstacle::NoRoom) } else { awaits_upgrade(view, owner, to, reason) }
         };
-        let decided = match decided {
+        match decided {
             NextStep::Do(_, Reason::Standby { .. })
                 if let Some(why) = rivals::prevents_next_start(self.state, self.conf, self.name) =>
             {
@@ -90,7 +86,18 @@ impl ServiceView<'_> {
                 NextStep::Wait(Wait::FitCopy(to, why))
             }
             decided => decided,
-        };
+        }
+    }
+
+    /// For a service that is starting or started. `decided`: its next step if it had no database.
+    pub(super) fn decide_database(&self, load: &Load<'_>, now: Time, decided: NextStep) -> NextStep {
+        let Some(view) = self.state.database(self.conf, self.name) else { return decided };
+        let Some(owner) = self.record.owner.filter(|_| !self.record.frozen) else { return NextStep::Rest };
+        if view.replication.vacancy.is_some() {
+            let stop = decided.decision().filter(|(decision, _)| matches!(decision, Decision::Stop { .. }));
+            return stop.or_else(|| self.stop(AfterStop::Recover, because(DatabaseReason::PrimaryStopped))).into();
+        }
+        let has_successor = || self.others(view.service, load).next().is_some();
         let decided = decided.or_do(|| self.leave_unwritable(view, load));
         decided.or_do(|| self.change_roster(view, now)).or_do(|| {
             let is_calm = self.record.state == ServiceState::Started

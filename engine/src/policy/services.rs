@@ -79,7 +79,8 @@ impl ServiceView<'_> {
         let Some(owner) = self.record.owner else { return self.decide_unowned(load, now) };
         match self.record.state {
             ServiceState::Started => {
-                let next = self.prepare_move(load, self.decide_started(owner, load, now));
+                let next = self.hold_database_move(load, owner, self.decide_started(owner, load, now));
+                let next = self.prepare_move(load, now, next);
                 self.decide_database(load, now, next).or_do(|| self.confirm_stable(now))
             }
             ServiceState::Disabled => self.decide_stuck(owner, load, now),

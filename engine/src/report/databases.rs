@@ -6,7 +6,7 @@ use model::conf::services::databases::ReplicationMode;
 use model::ids::{NodeId, NodeName};
 use model::status::{CopyFigures, CopyRole, CopyStatus, DatabaseReason, DatabaseStatus, Protection};
 
-use crate::database::{Condition, Link, Observation, Position, Repair, Role};
+use crate::database::{Condition, Link, Observation, Position, Repair, Role, SwitchoverStep};
 use crate::message::DatabaseMessage;
 use crate::state::databases::replication::{CopyReport, JobPurpose};
 use crate::state::databases::view::DatabaseView;
@@ -169,8 +169,12 @@ impl DatabaseView<'_> {
         let term = replication.term();
         let conf_version = self.conf.version;
         let figures = before.map(|report| report.observation.figures.clone()).unwrap_or_default();
-        let report =
-            CopyReport { term, conf_version, purpose, observation: Observation { figures, ..condition.into() } };
+        let ready_successor = match self.switchover_step(node, &role) {
+            Some(SwitchoverStep::Prepare(successor)) => Some(successor),
+            _ => None,
+        };
+        let observation = Observation { figures, ready_successor, ..condition.into() };
+        let report = CopyReport { term, conf_version, purpose, observation };
         (before != Some(&report)).then_some(DatabaseMessage::Copy(report))
     }
 

@@ -30,6 +30,7 @@ impl Engine {
             still_used_by: None,
             is_first: false,
             hands_over: false,
+            lingering_ms: None,
         })
     }
 

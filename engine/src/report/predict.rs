@@ -396,6 +396,7 @@ impl<'a> Simulation<'a> {
         let at = self.now;
         // A copy stops with its dependency, however soon that runs again.
         let mut reported = self.report_copies(false);
+        self.state.forget_lingering(|_| true);
         let due: Vec<(NodeId, Report)> = self
             .state
             .services

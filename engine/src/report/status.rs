@@ -319,6 +319,7 @@ impl Engine {
             owner: node(record.owner.filter(|_| lost_owner.or(stuck_on).is_none())),
             last_owner: node(lost_owner.or(stuck_on).or(record.last_owner)),
             unstopped_on: node(stuck_on.or_else(|| self.unstopped_copy(name, record, has_copies))),
+            lingers_on: node(record.copies.lingers_on()),
             restarts: record.restarts.count,
             last_transition: record.last_transition,
             reason: match lost_owner {

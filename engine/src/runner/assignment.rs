@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::conf::services::overlap::has_overlap;
 use model::conf::types::{Conf, Service};
 use model::ids::{Epoch, RequestId, ResourceName, ServiceName};
 use model::rhel6_text::ServiceState;
@@ -137,7 +138,10 @@ impl<'a> Grants<'a> {
     fn is_mine(&self, service: &ServiceName, record: &ServiceRecord) -> bool {
         let has_copy_task =
             |(state, conf): (&ReplicatedState, &Conf)| state.copy_task(conf, service, self.me) == Some(CopyTask::Start);
-        record.owner == Some(self.me) || record.copies.is_prepared_on(self.me) || self.state.is_some_and(has_copy_task)
+        record.owner == Some(self.me)
+            || record.copies.is_prepared_on(self.me)
+            || record.copies.has_lingering_on(self.me)
+            || self.state.is_some_and(has_copy_task)
     }
 }
 
@@ -170,6 +174,10 @@ pub(crate) enum LocalReport {
     Cleared {
         service: ServiceName,
         leftovers: Vec<Leftover>,
+    },
+    /// The state expects this node to finish connections, but it does not. It is offered again until the state has that.
+    LingeringEnded {
+        service: ServiceName,
     },
     /// The state of the copy on this node.
     Copy {
@@ -204,7 +212,8 @@ pub(crate) fn assignment(
     if record.owner != Some(me) {
         let stays = state.members.get(&me).is_some_and(|member| member.clean && !member.leaving);
         // A move that was decided just before the service got `copies="all"` does not take place.
-        if stays && record.copies.is_prepared_on(me) && !conf.services_with_copies().contains(name) {
+        let has_work = || record.database.is_none() || conf.service(name).is_some_and(has_overlap);
+        if stays && record.copies.is_prepared_on(me) && !conf.services_with_copies().contains(name) && has_work() {
             return Assignment::Prepare(record.epoch);
         }
         return state.copy_task(conf, name, me).map_or(Assignment::Foreign, Assignment::Copy);

@@ -70,6 +70,7 @@ impl LocalServiceData {
             run.is_first = starts && self.is_untried;
             let has_standbys = operation == Operation::Stop && self.service.database.is_some();
             run.hands_over = sequence.overlapping.is_some() || has_standbys;
+            run.lingering_ms = sequence.lingering.as_ref().map(|lingering| lingering.limit_ms);
         }
         sequence.current = Some((id, resource));
         reports.extend(epoch.map(|epoch| self.progress(epoch)));

@@ -12,6 +12,7 @@ pub(crate) mod databases;
 mod demotion;
 mod in_place;
 mod isolation;
+mod lingering;
 pub(crate) mod local;
 mod migration;
 mod preparation;

@@ -11,6 +11,7 @@ use model::status::{Failure, ResourceState, ResourceStatus};
 
 use crate::event::{Action, Operation, Run, RunId};
 use crate::runner::checks::Check;
+use crate::runner::lingering::LocalLingering;
 use crate::runner::subtree::{non_critical_part, subtree_of, without_children};
 use crate::runner::uses::ResourceUses;
 
@@ -31,6 +32,8 @@ pub(crate) struct Sequence {
     /// For a stop: the number of overlapping resources at the end of `todo`. When only these are left, the service
     /// can start on another node.
     pub(crate) overlapping: Option<usize>,
+    /// For a stop: the overlapping resources wait for the open connections.
+    pub(crate) lingering: Option<Box<LocalLingering>>,
     /// For a stop: the always-ready resources of a service with `<replicated>` are left out.
     pub(crate) spares_replicas: bool,
     /// For a start: resources that were already running.
@@ -53,6 +56,7 @@ impl Sequence {
             cancelled: false,
             peer: None,
             overlapping: None,
+            lingering: None,
             spares_replicas: false,
             started_before: BTreeSet::new(),
             asks_failed: false,
@@ -218,6 +222,7 @@ pub(crate) fn run_agent(
         still_used_by: None,
         is_first: false,
         hands_over: false,
+        lingering_ms: None,
     };
     Action::RunAgent { id, run: Box::new(run) }
 }

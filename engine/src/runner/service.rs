@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::agents::footprint::FootprintItem;
 use model::agents::mapping;
-use model::conf::services::overlap::{is_only_ready, overlapping};
+use model::conf::services::overlap::{has_overlap, is_only_ready, overlapping};
 use model::conf::services::start_order::start_order;
 use model::conf::types::{Resource, Service};
 use model::ids::{Epoch, NodeName, ResourceName, Time};
@@ -102,6 +102,7 @@ impl LocalService {
         let replaces_hung_holder = |record: &ServiceRecord| record.addresses.taken_from.is_some_and(|it| it.hangs);
         self.local.is_untried = ask.record.is_some_and(|record| record.is_untried() && !replaces_hung_holder(record));
         self.take_assignment(now, ask, agents, reports);
+        self.follow_lingering(now, ask, agents);
         self.advance(now, ask.quorum, agents, reports);
         if was_stopping && !matches!(self.work, ServiceActivity::Stopping { .. }) {
             // An older stop has finished. The new task can start now, because no other event may follow.
@@ -121,6 +122,7 @@ impl LocalService {
         }
         reports.extend(self.report_preparation(ask));
         reports.extend(self.report_copy(ask));
+        reports.extend(self.report_lingering(ask));
     }
 
     /// Starts the required operation if it is not in progress.
@@ -211,8 +213,9 @@ impl LocalService {
                 self.begin_stop(StopPurpose::Assignment(epoch), agents);
                 self.ask_failed(ask);
                 self.spare_replicas(ask);
-                if ask.record.is_some_and(|record| record.copies.has_prepared()) {
+                if ask.record.is_some_and(|record| record.copies.has_prepared()) && has_overlap(&self.local.service) {
                     self.stop_overlapping_last();
+                    self.begin_lingering(ask);
                 }
             }
             (Assignment::StopAgain(_), ServiceActivity::Stopping { .. }) => {}
@@ -354,7 +357,7 @@ impl LocalService {
                     local.service = Arc::new(overlapping(&local.service));
                     reports.push(local.report(epoch, ReportOutcome::Stopped));
                 }
-                if !local.step(sequence, purpose.epoch(), now, quorum, agents, reports) {
+                if sequence.is_lingering() || !local.step(sequence, purpose.epoch(), now, quorum, agents, reports) {
                     return;
                 }
                 let failure = sequence.failure.take();
@@ -444,6 +447,7 @@ impl LocalService {
             ServiceActivity::Ready(ReadyResources { checks, .. }) => checks.iter().filter_map(Check::next_due).min(),
             ServiceActivity::Stopped { .. } => self.local.attempts.next,
             ServiceActivity::StopFailed { again, .. } => *again,
+            ServiceActivity::Stopping { sequence, .. } => sequence.lingering_deadline(),
             _ => None,
         }
     }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use model::conf::types::Conf;
-use model::ids::{NodeId, ServiceName};
+use model::ids::{NodeId, ServiceName, Time};
 use model::status::Failure;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -19,6 +19,9 @@ pub struct Copies {
     /// The copy on the node to which the service will move.
     #[serde(rename = "preparation", default, skip_serializing_if = "Option::is_none")]
     pub next: Option<Preparation>,
+    /// The copy on the node from which the service has moved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lingering: Option<Lingering>,
 }
 
 /// Inside a flattened struct, serde does not read numbers from the keys of a JSON object.
@@ -53,6 +56,19 @@ impl CopyState {
 pub struct Preparation {
     pub on: NodeId,
     pub step: PreparationStep,
+    /// For a database: since when its primary waits for the standby on that node to catch up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub switchover_since: Option<Time>,
+}
+
+/// A node that finishes its connections after a planned move. It does not hold the addresses; the next owner forwards
+/// the packets. This stays in the state until the node reports its end, or is no longer a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Lingering {
+    pub on: NodeId,
+    pub next_owner: NodeId,
+    /// The node must close its connections now.
+    pub is_over: bool,
 }
 
 /// The progress of a preparation.
@@ -74,6 +90,16 @@ impl Copies {
     /// Whether the overlapping resources run on the next node.
     pub(crate) fn has_prepared(&self) -> bool {
         self.next.is_some_and(|it| it.step == PreparationStep::Started)
+    }
+
+    /// The node that may finish its connections.
+    pub fn lingers_on(&self) -> Option<NodeId> {
+        self.lingering.filter(|it| !it.is_over).map(|it| it.on)
+    }
+
+    /// Whether the node lingers, or has not reported the end of that.
+    pub(crate) fn has_lingering_on(&self, node: NodeId) -> bool {
+        self.lingering.is_some_and(|it| it.on == node)
     }
 
     pub(crate) fn runs_on(&self, node: NodeId) -> bool {

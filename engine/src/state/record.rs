@@ -334,6 +334,11 @@ impl ServiceRecord {
 }
 
 impl ServiceRecord {
+    /// Whether an operator has requested a relocation whose stop is not decided yet.
+    pub(crate) fn is_asked_to_relocate(&self) -> bool {
+        self.order.as_ref().is_some_and(|it| !it.begun && matches!(it.request.command, Command::Relocate { .. }))
+    }
+
     /// The migration target that an operator requested, until the migration is decided.
     pub(crate) fn asked_to_migrate(&self) -> Option<&NodeName> {
         match self.order.as_ref().filter(|order| !order.begun).map(|order| &order.request.command) {

@@ -42,9 +42,9 @@ pub(crate) fn runs_elsewhere<'c>(
     })
 }
 
-/// It has an owner, or a node has not stopped it yet.
+/// It has an owner, or a node has not stopped it yet or still finishes its connections.
 fn runs(state: &ReplicatedState, service: &ServiceName) -> bool {
-    state.services.get(service).is_some_and(|record| record.owner.is_some())
+    state.services.get(service).is_some_and(|record| record.owner.is_some() || record.copies.lingering.is_some())
         || state.members.values().any(|member| member.claims.contains_key(service))
 }
 

@@ -352,6 +352,9 @@ impl<'a> Stage<'a> {
             ["database", word @ ("full" | "freed"), "on", node] => {
                 sim.fill_database_disk(parse_node(node)?, word == "full")
             }
+            ["database", word @ ("behind" | "caught-up"), "on", node] => {
+                sim.delay_replay(parse_node(node)?, word == "behind")
+            }
             ["database", "cut", "on", node, time] => {
                 sim.cut_replication(parse_node(node)?, time.parse::<u64>()? * 1000)
             }

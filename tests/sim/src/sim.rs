@@ -58,6 +58,7 @@ pub enum Task {
     RunEffect(NodeId, u64),
     /// An agent exits.
     RunEnd(NodeId, u64),
+    ConnectionsFinished(NodeId, ServiceName),
     /// A fence agent reaches the power switch.
     FenceEffect {
         victim: NodeId,
@@ -218,6 +219,8 @@ pub struct Daemon {
     /// Position of the last group event that it read.
     pub position: Option<Position>,
     pub in_force: ConfVersion,
+    /// The services whose connections continue here after a move, by instance. The next daemon ends that.
+    pub lingering: BTreeSet<ServiceName>,
 }
 
 /// The actual state of one agent run.
@@ -537,6 +540,7 @@ impl Sim {
             }
             Task::RunEffect(node, key) => self.run_effect(node, key),
             Task::RunEnd(node, key) => self.run_end(node, key),
+            Task::ConnectionsFinished(node, instance) => self.happen(node, Event::ConnectionsFinished { instance }),
             Task::FenceEffect { victim, boots, waited_on } => self.fence_effect(victim, boots, waited_on),
             Task::GuestAnswer { by, pid, victim } => self.answer_for_guest(by, pid, victim),
             Task::LeaveAnswer { by, pid, node, query, has_left } => {
@@ -937,6 +941,7 @@ impl Sim {
             quorate_told: false,
             position: None,
             in_force: node.disk.conf.version,
+            lingering: BTreeSet::new(),
         });
         // Agents of an earlier daemon are killed before the new one probes.
         for key in orphans {
@@ -1065,6 +1070,7 @@ impl Task {
             | Self::Timer(node, _, _)
             | Self::RunEffect(node, _)
             | Self::RunEnd(node, _)
+            | Self::ConnectionsFinished(node, _)
             | Self::FenceEnd { by: node, .. }
             | Self::ByHandEnd { by: node, .. }
             | Self::GuestAnswer { by: node, .. }

@@ -124,6 +124,7 @@ pub const FAULTS: &[Row] = &[
     row("promoted-by-hand", 200, &["databases"], Every((5_000, 60_000), Sim::stray)),
     row("emptied-by-hand", 200, &["databases"], Every((5_000, 60_000), Sim::damage)),
     row("full-database-disk", 300, &["databases"], Every((1_000, 30_000), Sim::draw_full_disk)),
+    row("slow-replay", 300, &["databases"], Every((1_000, 60_000), Sim::draw_slow_replay)),
     row("impatient-operator", 100, &["databases"], Every((2_000, 2_000), |sim, _| sim.hurry_database())),
     // Operators.
     row("request", 900, &[], Minor(11, |sim, _| sim.draw_request())),

@@ -1,6 +1,7 @@
 //! How messages change one service in the shared state: its record, its resources and copies, and its moves.
 
 mod copies;
+mod lingering;
 mod migration;
 mod preparation;
 mod record;

@@ -3,7 +3,9 @@
 //!
 //! The service itself always has one owner. It stops and starts as in any other move.
 
+use model::conf::services::overlap::has_overlap;
 use model::ids::NodeId;
+use model::rhel6_text::{ResultCode, shell_word};
 use model::sentence;
 use model::status::{FactKind, FactSeverity, Failure, Reason};
 
@@ -16,11 +18,42 @@ use crate::state::replicated::ReplicatedState;
 impl ServiceRecord {
     /// Starts the overlapping resources on the next node. `None`: the service stays, and the node stops them again.
     pub(crate) fn prepare(&mut self, step: &mut Step<'_>, on: Option<NodeId>, reason: Reason) {
-        self.copies.next = on.map(|on| Preparation { on, step: PreparationStep::Starting });
+        self.copies.next = on.map(|on| Preparation { on, step: PreparationStep::Starting, switchover_since: None });
         let Some(on) = on else { return };
+        self.cut_lingering();
         let service = step.service;
         let text = sentence!("Preparing {service} on {node} before it moves there", service, node = step.name_of(on));
         step.fact(FactSeverity::Info, FactKind::ServiceMigrating, text, Some(reason));
+    }
+
+    /// Called after `prepare`. The primary of a database now waits for the standby on that node.
+    pub(crate) fn begin_switchover(&mut self, step: &Step<'_>) {
+        let Some(next) = self.copies.next.as_mut().filter(|_| self.database.is_some()) else { return };
+        next.switchover_since = Some(step.at);
+        if !step.conf.service(step.service).is_some_and(has_overlap) {
+            next.step = PreparationStep::Started;
+        }
+    }
+
+    /// Refuses an operator's move of a database, because no standby has caught up.
+    pub(crate) fn decline_switchover(&mut self, step: &mut Step<'_>) {
+        // Another request may have replaced it before the decision was delivered.
+        if self.database.is_none() || !self.is_asked_to_relocate() {
+            return;
+        }
+        let name = step.service.bare();
+        let text = match self.copies.next.take() {
+            Some(next) => sentence!(
+                "{name} was left running where it is, because the replica on {node} has not caught up with the \
+                     primary. Try again later, or allow a longer pause: ccs --setdatabase {word} switchover_lag=1m",
+                name,
+                node = step.name_of(next.on),
+                word = shell_word(step.service)
+            ),
+            None => sentence!("{name} was left running where it is, because no replica can take over now", name),
+        };
+        self.end_order(step.folded, ResultCode::OriginalOwner, self.owner.map(|it| step.name_of(it)), text.text());
+        step.fact(FactSeverity::Warning, FactKind::DatabaseChanged, text, None);
     }
 
     /// Applies the next node's report. Reports from other nodes are stale: those nodes no longer hold the service.
@@ -65,5 +98,16 @@ impl ReplicatedState {
             }
         }
         self.forget_copies(node);
+        self.cut_lingering_with(node);
+        self.forget_lingering(|on| on == node);
+    }
+
+    /// A member of the previous release has joined. Its state has neither lingering nor prepared switchovers.
+    pub(crate) fn forget_unsupported_moves(&mut self) {
+        self.forget_lingering(|_| true);
+        for name in self.services.select(|_, record| record.copies.next.is_some_and(|it| it.switchover_since.is_some()))
+        {
+            self.services.get_mut(&name).into_iter().for_each(|mut record| record.copies.next = None);
+        }
     }
 }

@@ -28,6 +28,16 @@ impl ServiceRecord {
         if !matches!(state, ServiceState::Stopping | ServiceState::Recovering) {
             self.copies.next = None;
         }
+        let continues_move = match state {
+            ServiceState::Recovering => self.copies.next.is_some(),
+            ServiceState::Starting | ServiceState::Started => {
+                self.owner == self.copies.lingering.map(|it| it.next_owner)
+            }
+            _ => false,
+        };
+        if !continues_move {
+            self.cut_lingering();
+        }
         if state == ServiceState::Disabled {
             self.pause.split_brain_with = None;
             self.forget_early_failures();

@@ -179,6 +179,7 @@ impl LocalCopy {
             copies: conf.copy_nodes(ctx.service).map(|node| (node.id, node.name.clone())).collect(),
             lineage: roster.or(self.roster_file.roster()).map_or(0, |roster| roster.lineage),
             term: roster.map_or(0, |roster| roster.term),
+            switchover: ctx.view.and_then(|view| view.switchover_step(me, &role)),
             role,
             first_data: ctx.view.map_or(FirstData::Any, |view| view.first_data()),
             refused_settings: ctx.view.map(|view| view.settings_refused_beside(me)).unwrap_or_default(),

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::conf::services::addresses::addresses_of;
 use model::conf::services::databases::ReplicationMode;
 use model::ids::NodeId;
 use model::rhel6_text::ServiceState;
 
-use crate::database::{Condition, Position, Repair, Role, Roster};
+use crate::database::{Condition, Position, Repair, Role, Roster, SwitchoverStep};
 use crate::state::databases::replication::JobPurpose;
 use crate::state::databases::view::DatabaseView;
 use crate::state::replicated::node_name;
@@ -193,6 +194,33 @@ impl DatabaseView<'_> {
             },
         };
         Some((role, JobPurpose::Follow))
+    }
+
+    /// What a copy with this role does for its clients. Nothing is paused unless a primary can follow.
+    pub(crate) fn switchover_step(&self, node: NodeId, role: &Role) -> Option<SwitchoverStep> {
+        let record = self.record;
+        let is_calm = self.state.lost.is_empty() && !self.replication.vacancy.as_ref().is_some_and(|it| it.has_crashed);
+        match (role, record.state, record.stop.after) {
+            (Role::Primary { .. }, ServiceState::Started, _) => {
+                let next = record.copies.next.filter(|it| it.switchover_since.is_some())?;
+                Some(SwitchoverStep::Prepare(node_name(self.conf, next.on)))
+            }
+            (
+                Role::Demote,
+                ServiceState::Stopping,
+                AfterStop::Relocate { .. } | AfterStop::Restart { .. } | AfterStop::Recover,
+            ) if is_calm && record.owner == Some(node) => {
+                let has_next = self.copy_nodes().into_iter().any(|other| self.can_host_copy(other));
+                has_next.then(|| SwitchoverStep::Drain(addresses_of(self.service)))
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the primary reports that the standby on this node could take over at once.
+    pub(crate) fn is_ready_successor(&self, node: NodeId) -> bool {
+        let report = self.record.owner.and_then(|owner| self.replication.report(owner));
+        report.is_some_and(|it| it.observation.ready_successor == Some(node_name(self.conf, node)))
     }
 
     /// Copies that have data are replaced one at a time, so that a fault of the source cannot ruin all of them.

@@ -53,6 +53,7 @@ impl Sim {
         for id in &state.standby {
             unmet.push(format!("n{id} is still in standby"));
         }
+        unmet.extend(self.unfinished_lingering());
         if state.offer.is_some() {
             unmet.push("a configuration is still on offer".to_owned());
         }

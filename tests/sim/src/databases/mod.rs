@@ -121,7 +121,9 @@ impl Databases {
     pub(crate) fn heal(&mut self) {
         (self.habits.lag_permille, self.habits.fails_permille) = (0, 0);
         self.cut.clear();
-        self.models.values_mut().flat_map(|model| model.servers.values_mut()).for_each(|server| server.is_full = false);
+        for server in self.models.values_mut().flat_map(|model| model.servers.values_mut()) {
+            (server.is_full, server.is_replay_behind) = (false, false);
+        }
     }
 }
 
@@ -344,6 +346,15 @@ impl Sim {
         self.tell(|| format!("world: the database on n{id} has version {version}"));
         if let Some(server) = self.databases.models.get_mut(DATABASE).and_then(|model| model.servers.get_mut(&id)) {
             server.version = Some(version);
+        }
+        self.plan_database_steps();
+    }
+
+    /// The standby of `DATABASE` on a node falls behind with its replay, or catches up.
+    pub fn delay_replay(&mut self, id: NodeId, is_behind: bool) {
+        self.tell(|| format!("world: the replay on n{id} {}", if is_behind { "falls behind" } else { "catches up" }));
+        if let Some(server) = self.databases.models.get_mut(DATABASE).and_then(|model| model.servers.get_mut(&id)) {
+            server.is_replay_behind = is_behind;
         }
         self.plan_database_steps();
     }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::database::{
-    Condition, FirstData, Job, JobId, Link, Observation, Position, Repair, Role, StrayCopy, Timeline,
+    Condition, FirstData, Job, JobId, Link, Observation, Position, Repair, Role, StrayCopy, SwitchoverStep, Timeline,
 };
 use model::conf::services::databases::ReplicationMode;
 use model::ids::{NodeId, NodeName};
@@ -99,6 +99,8 @@ pub(super) struct Server {
     pub(super) is_successor_unheard: bool,
     /// Its disk is full: it keeps running, but does not write, receive or start.
     pub(super) is_full: bool,
+    /// It receives the log, but would need long to apply it.
+    pub(super) is_replay_behind: bool,
     pub(super) version: Option<u32>,
     /// `None`: not surveyed.
     pub(super) locales: Option<String>,
@@ -574,10 +576,19 @@ impl Model {
             }
             _ => Condition::Starting,
         };
+        let ready_successor = match (&job.switchover, &condition) {
+            (Some(SwitchoverStep::Prepare(node)), Condition::Primary { standbys, .. }) => {
+                let replays =
+                    id_of(node, job).and_then(|id| self.servers.get(&id)).is_some_and(|it| !it.is_replay_behind);
+                (replays && standbys.get(node).is_some_and(|link| link.is_current)).then(|| node.clone())
+            }
+            _ => None,
+        };
         Some(Observation {
             needs_restart: server.runs() && server.settings != job.database.settings,
             timeline: server.timeline(habits),
             stray,
+            ready_successor,
             figures: Box::new(CopyFigures {
                 write_error: server.is_full.then(|| "the disk is full".to_owned()),
                 server_version: server.version.map(|it| model::status::ServerVersion(vec![it])),

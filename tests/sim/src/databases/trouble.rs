@@ -280,6 +280,12 @@ impl Sim {
         self.fill_database_disk(node, is_full);
     }
 
+    /// The replay of a standby falls behind, or catches up.
+    pub(crate) fn draw_slow_replay(&mut self, any: NodeId) {
+        let is_behind = self.rng.chance(400);
+        self.delay_replay(any, is_behind);
+    }
+
     pub(crate) fn stray(&mut self, id: NodeId) {
         let is_hidden = self.rng.chance(400) && self.is_timeline_recorded();
         self.promote_by_hand(id, is_hidden);

@@ -80,6 +80,10 @@ impl MessageAdapter<'_> {
                 let epoch = self.epoch(record.epoch);
                 one(record.migration.arriving.unwrap_or(from), Message::GuestExpected { service, epoch })
             }
+            Message::LingeringEnded { .. } => {
+                let (service, record) = self.service_that(|record| record.copies.lingering.is_some());
+                one(record.copies.lingering.map_or(from, |it| it.on), Message::LingeringEnded { service })
+            }
             Message::Yielded { at, generation, .. } => {
                 let (service, record) = self.service_that(|record| record.owner.is_some());
                 let from = record.owner.unwrap_or(from);

@@ -84,6 +84,8 @@ impl Sim {
             }
             Action::RunAgent { id: run, run: what } => self.run_agent(id, run, *what),
             Action::AbortRun { id: run } => self.abort_run(id, run),
+            Action::FinishConnections { servers, .. } => self.finish_connections(id, servers.instance()),
+            Action::EndLingering { instance, .. } => self.end_lingering(id, &instance),
             Action::RunFence { id: fence, victim, method } => self.run_fence(id, fence, &victim, &method),
             Action::QueryGuest { victim, .. } => {
                 let delay = self.rng.between(self.params.fence_ms);
@@ -286,6 +288,7 @@ impl Sim {
 
     fn run_agent(&mut self, id: NodeId, run_id: RunId, run: Run) {
         self.check_run(id, &run);
+        self.note_lingering(id, &run);
         if let Some(operations) = &mut self.operations {
             operations.insert((run.resource.name.clone(), run.operation));
         }

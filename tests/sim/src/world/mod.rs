@@ -3,6 +3,7 @@
 mod cluster_stop;
 pub mod cpg;
 mod driver;
+mod lingering;
 pub(crate) mod node_changes;
 pub(crate) mod operator;
 pub mod params;

@@ -29,6 +29,8 @@ pub struct Params {
     /// Delay from power-on to corosync, and from corosync to the daemon.
     pub start_ms: Range,
     pub store_ms: Range,
+    /// How long the connections on the old node last after a planned move.
+    pub connections_ms: Range,
     /// The kernel reports dead resources.
     pub notices: bool,
     /// The kernel's reports of lost addresses and mounts are conclusive.
@@ -57,6 +59,7 @@ impl Params {
             reboot_ms: (20_000, 20_000),
             start_ms: (500, 500),
             store_ms: (10, 10),
+            connections_ms: (5000, 5000),
             notices: true,
             notices_certain: false,
             power_status: false,
@@ -93,6 +96,8 @@ impl Params {
             reboot_ms: (500, 2000 + rng.below(30_000)),
             start_ms,
             store_ms,
+            // Beyond the default limit, as with a driver that does not answer.
+            connections_ms: (0, 12 * run_ms.1),
             notices: rng.chance(500),
             notices_certain: rng.chance(500),
             power_status: rng.chance(500),
