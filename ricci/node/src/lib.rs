@@ -10,7 +10,7 @@ pub mod client_checks;
 pub mod conf;
 pub mod corosync;
 pub mod databases;
-#[expect(unsafe_code, reason = "the address of a packet socket has no safe wrapper")]
+#[expect(unsafe_code, reason = "the address and the filter of a packet socket have no safe wrapper")]
 pub mod ethernet;
 pub mod fencing;
 pub mod folders;

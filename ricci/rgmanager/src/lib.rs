@@ -7,6 +7,7 @@
 mod alarms;
 mod client_checks;
 mod conf;
+mod connections;
 mod connectivity;
 pub mod control;
 pub mod daemon;
@@ -57,4 +58,5 @@ pub fn read_answer(bytes: &[u8]) {
     node::client_checks::read_answer(bytes);
     fast_detection::read_packet(bytes);
     without_fencing::read_packet(bytes);
+    connections::read_packet(bytes);
 }

@@ -104,6 +104,8 @@ fn spec(operation: Operation) -> RunSpec {
         link_of: None,
         address_to_probe: None,
         hands_over: false,
+        lingering_ms: None,
+        forwarding: None,
         allows_leftovers: false,
         action: None,
         variables: Vec::new(),

@@ -5,7 +5,7 @@ mod dns;
 mod greetings;
 pub(crate) mod http;
 mod mysql;
-mod postgresql;
+pub mod postgresql;
 mod program;
 pub mod tls;
 mod waiting;
@@ -109,11 +109,12 @@ impl From<io::Error> for RequestFault {
 }
 
 /// A connection, with or without TLS.
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+/// A connection, with or without TLS.
+pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
 
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send + Sync> Stream for T {}
 
-type BoxedStream = Box<dyn Stream>;
+pub type BoxedStream = Box<dyn Stream>;
 
 /// One request.
 #[derive(Clone, Copy)]

@@ -47,7 +47,7 @@ struct Greeting<'a> {
 impl Session {
     /// Logs in.
     pub async fn open(
-        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + Sync + 'static,
         user: &str,
         password: &str,
         encrypts: bool,

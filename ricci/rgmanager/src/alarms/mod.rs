@@ -59,6 +59,7 @@ pub(super) enum AlarmSource {
     Links,
     LostAddresses,
     PlannedWork,
+    Poolers,
     Watchdog,
     Upkeep,
     ServiceFiles,

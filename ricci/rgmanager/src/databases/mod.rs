@@ -7,6 +7,7 @@ mod disk;
 mod folder;
 mod lags;
 mod mariadb;
+pub(crate) mod poolers;
 mod postgresql;
 mod redis;
 mod replay_progress;
@@ -15,6 +16,7 @@ mod restarts;
 mod server;
 mod settings_history;
 mod store;
+mod switchover;
 mod tablespaces;
 mod unit;
 pub(crate) mod versions;
@@ -64,13 +66,14 @@ struct WorkerHandle {
 }
 
 impl Databases {
-    pub(crate) fn new(options: &Options) -> Self {
+    pub(crate) fn new(options: &Options, poolers: poolers::Pauser) -> Self {
         let wake = Arc::new(Notify::new());
         Self {
             surroundings: DriverEnvironment {
                 secrets: options.places.secrets.clone(),
                 corosync_dir: options.paths.corosync_dir().to_owned(),
                 statuses: watch::Sender::default(),
+                poolers,
             },
             store: Store::start(options.paths.intents.with_file_name("databases"), Arc::clone(&wake)),
             copies: BTreeMap::new(),
@@ -128,6 +131,7 @@ impl Databases {
                 first_data: FirstData::Any,
                 refused_settings: BTreeMap::new(),
                 has_older_primary: false,
+                switchover: None,
             };
             self.order(&job.database.clone(), WorkerCommand::Release { job: Box::new(job), was_primary });
         }

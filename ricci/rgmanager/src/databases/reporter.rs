@@ -162,7 +162,8 @@ fn gist(observation: &Observation) -> Observation {
         Condition::Standby { position, .. } => *position = Position::default(),
         _ => {}
     }
-    Observation { condition, figures: Box::default(), ..*observation }
+    let ready_successor = observation.ready_successor.clone();
+    Observation { condition, figures: Box::default(), ready_successor, ..*observation }
 }
 
 #[cfg(test)]

@@ -21,7 +21,9 @@ use tokio::sync::watch;
 
 use super::DriverResult;
 use super::folder::Folder;
+use super::poolers::Pauser;
 use super::reporter::Reporter;
+use super::switchover::{ClientSession, DrainStage};
 
 /// A server that answers no query for this long has failed. A busy disk or a slow script can delay it for seconds.
 pub(super) const ANSWER_WAIT: Duration = Duration::from_secs(30);
@@ -42,6 +44,19 @@ pub(super) trait Server: Send + 'static {
 
     /// Returns when all processes are gone. A primary first sends the rest of its log; the result is then its end.
     fn stop(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<Option<Position>>> + Send;
+
+    /// Does the slow part of a demotion while the primary still serves.
+    fn prepare_demotion(&mut self, _: &Context) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
+
+    /// Ends the sessions of TCP clients that are between two transactions, as far as the stage allows. Returns those
+    /// that are left, after a pause if a call must not follow at once.
+    fn end_idle_sessions(
+        &mut self,
+        ctx: &Context,
+        stage: DrainStage,
+    ) -> impl Future<Output = DriverResult<Vec<ClientSession>>> + Send;
 
     /// Returns when a primary acknowledges nothing any more, with the result of `stop`. It may continue as a standby.
     fn demote(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<Option<Position>>> + Send {
@@ -211,6 +226,7 @@ pub(crate) struct DriverEnvironment {
     pub(crate) corosync_dir: PathBuf,
     /// Of the databases that have a copy on this node.
     pub(crate) statuses: watch::Sender<Vec<DatabaseStatus>>,
+    pub(crate) poolers: Pauser,
 }
 
 /// One job, with what a driver needs for it.

@@ -4,7 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use engine::database::{Condition, FirstData, Job, JobId, Observation, Position, Repair, Role, StrayCopy};
+use engine::database::{
+    Condition, FirstData, Job, JobId, Observation, Position, Repair, Role, StrayCopy, SwitchoverStep,
+};
 use model::conf::services::databases::{Database, ReplicationMode};
 use model::ids::NodeName;
 use tokio::sync::watch;
@@ -17,6 +19,7 @@ use super::server::{
     ANSWER_WAIT, Context, DriverEnvironment, FollowAbility, Server, ServerObservation, State, run_folder,
 };
 use super::settings_history::{Candidate, SettingsHistory};
+use super::switchover::{self, CatchUp};
 use super::{DriverResult, restarts, unit};
 
 /// Between two looks while the cluster waits for a change, and for how long after a new job.
@@ -195,6 +198,12 @@ impl<S: Server> CopyWorker<S> {
                 };
                 // A server that does not respond must be stopped, too.
                 let looked = tokio::time::timeout(CALM, self.look(ctx)).await;
+                if let Some(SwitchoverStep::Drain(addresses)) = &ctx.job.switchover
+                    && matches!(&looked, Ok(Ok(seen)) if matches!(seen.state, State::Primary { .. }))
+                    && !ctx.reporter.cannot_write()
+                {
+                    Box::pin(switchover::drain(&mut self.server, ctx, addresses)).await;
+                }
                 let position = match looked.is_ok_and(|seen| seen.is_ok_and(is_harmless)) {
                     true => None,
                     false => self.demote(ctx, &folder).await?,
@@ -686,6 +695,8 @@ impl<S: Server> CopyWorker<S> {
         let mut needed = None;
         let mut is_settled = false;
         let mut tended = None::<Instant>;
+        let mut catch_up = CatchUp::default();
+        let successor = if let Some(SwitchoverStep::Prepare(node)) = &ctx.job.switchover { Some(node) } else { None };
         // Only standbys report this time, and an old one would mislead an operator who accepts a loss.
         ctx.reporter.note(|figures| figures.last_commit = None);
         loop {
@@ -701,17 +712,26 @@ impl<S: Server> CopyWorker<S> {
                 let has_all = |node: &NodeName| standbys.get(node).is_some_and(|standby| standby.saved >= needed);
                 is_settled |= acknowledgers.iter().any(has_all) || (!waits && acknowledgers.is_empty());
             }
+            let ready_successor = successor.cloned().filter(|node| {
+                // Redis applies what it receives at once, but confirms that only once a second.
+                let replayed = standbys
+                    .get(node)
+                    .map(|it| if ctx.job.database.kind.is_like_redis() { offset } else { it.replayed });
+                let lag_max = Duration::from_millis(ctx.job.database.switchover_lag_ms());
+                catch_up.judge(Instant::now(), (offset, replayed), lag_max)
+            });
             let standbys = self.lags.judge(Instant::now(), offset, &standbys);
-            let is_calm =
-                is_settled && standbys.values().filter(|link| link.is_current).count() + 1 >= ctx.job.copies.len();
-            ctx.reporter.observe(observation(Condition::Primary { is_settled, standbys }, &seen), false);
+            let current = standbys.values().filter(|link| link.is_current).count();
+            let is_calm = is_settled && successor.is_none() && current + 1 >= ctx.job.copies.len();
+            let primary = observation(Condition::Primary { is_settled, standbys }, &seen);
+            ctx.reporter.observe(Observation { ready_successor, ..primary }, false);
             if needed.is_none() {
                 needed = Some(self.server.require(ctx).await?);
                 self.configure(ctx).await?;
                 continue;
             }
             self.steer(ctx).await?;
-            let is_awaited = !is_settled && begun.elapsed() < QUICK_FOR;
+            let is_awaited = (!is_settled || successor.is_some()) && begun.elapsed() < QUICK_FOR;
             if !is_awaited && tended.is_none_or(|at| at.elapsed() >= TEND_EVERY) {
                 let tending = *tended.insert(Instant::now());
                 self.measure(ctx);

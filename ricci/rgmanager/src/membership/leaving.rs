@@ -146,6 +146,7 @@ mod tests {
             owner: Some(NodeName::default()),
             last_owner: None,
             unstopped_on: None,
+            lingers_on: None,
             restarts: 0,
             last_transition: None,
             reason: Reason::New,

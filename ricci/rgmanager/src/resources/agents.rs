@@ -28,7 +28,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::address::{self, disconnect, probe};
+use super::address::{self, disconnect, lingering, probe};
 use super::output::known_passwords::KnownPasswords;
 use super::output::ports;
 use super::output::quoted_settings::withhold_quotes;
@@ -213,10 +213,12 @@ impl AgentsState {
         address::stop_marks::before_run(&spec);
         if self.places.sets_addresses {
             let begun = Instant::now();
-            if spec.hands_over && address::hand_over(&spec).await {
+            if Box::pin(lingering::begin(&spec)).await || (spec.hands_over && Box::pin(address::hand_over(&spec)).await)
+            {
                 return RunResult { duration_ms: millis(begun.elapsed()), ..spec.refused(OCF_SUCCESS, String::new()) };
             }
             if spec.operation == Operation::Start {
+                Box::pin(lingering::before_start(&spec)).await;
                 address::record::before_start(&spec);
                 address::place(&spec);
             }
@@ -235,15 +237,17 @@ impl AgentsState {
         }
         let earlier = self.living(&spec);
         let removes_address = self.places.sets_addresses && spec.operation == Operation::Stop;
-        let hold = if removes_address { Box::pin(disconnect::before_stop(&spec)).await } else { None };
+        if removes_address {
+            Box::pin(disconnect::before_stop(&spec)).await;
+        }
         if spec.operation == Operation::Start {
             symlinks::follow(&spec, true).await;
         }
         let agent = Box::pin(process::run(program, abort.clone()));
         let ended = Box::pin(mounts::around(&spec, self.cgroups.as_ref(), agent)).await;
         symlinks::follow(&spec, false).await;
-        if let Some(hold) = hold {
-            Box::pin(hold.end()).await;
+        if removes_address {
+            Box::pin(disconnect::end_hold(&spec)).await;
         }
         if spec.operation == Operation::Stop {
             address::end_announcements(&spec).await;

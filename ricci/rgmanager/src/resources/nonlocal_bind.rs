@@ -4,7 +4,7 @@
 use std::fs;
 
 use machine::links;
-use model::conf::services::overlap;
+use model::conf::services::addresses::addresses_of;
 use model::conf::types::{Resource, Service};
 
 /// Before the start of a resource of this service.
@@ -12,7 +12,7 @@ pub(crate) fn allow_for(service: &Service, resource: &Resource) {
     if !resource.isolation.overlaps {
         return;
     }
-    for address in overlap::addresses(service) {
+    for address in addresses_of(service) {
         let path = format!("/proc/sys/net/{}/ip_nonlocal_bind", if address.is_ipv4() { "ipv4" } else { "ipv6" });
         let is_off = fs::read_to_string(&path).is_ok_and(|value| value.trim() == "0");
         // A server that is always ready keeps running when the address leaves.

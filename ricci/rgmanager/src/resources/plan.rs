@@ -53,6 +53,8 @@ pub(crate) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
         depth: run.depth,
         peer: run.peer.as_ref().map(|peer| peer.0.clone()),
         hands_over: run.hands_over,
+        lingering_ms: run.lingering_ms,
+        forwarding: None,
         allows_leftovers: false,
         action: None,
         variables: if mapping::uses_crm_tools(resource) { crm_tools::variables() } else { Vec::new() },
@@ -166,6 +168,7 @@ mod tests {
             still_used_by: None,
             is_first: false,
             hands_over: false,
+            lingering_ms: None,
         }
     }
 

@@ -47,6 +47,13 @@ pub enum Runner {
     Grouping,
 }
 
+/// Where the packets of older connections go after a planned move, and for how long at most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Forwarding {
+    pub hardware: [u8; 6],
+    pub limit_ms: u64,
+}
+
 /// One run.
 #[derive(Debug, Clone)]
 pub struct RunSpec {
@@ -77,6 +84,10 @@ pub struct RunSpec {
     pub address_to_probe: Option<IpAddr>,
     /// For a stop: the service is ready on the next node.
     pub hands_over: bool,
+    /// For the stop of an address: its open connections may continue for this long.
+    pub lingering_ms: Option<u64>,
+    /// For the start of an address: the node that finishes its older connections.
+    pub forwarding: Option<Forwarding>,
     /// For a server: its processes may outlive its stop.
     pub allows_leftovers: bool,
     /// For a VM: the possible paths of its definition.

@@ -97,6 +97,7 @@ fn single(service: &ServiceName, instance: &ServiceName, resource: &Resource, op
         still_used_by: None,
         is_first: false,
         hands_over: false,
+        lingering_ms: None,
     }
 }
 

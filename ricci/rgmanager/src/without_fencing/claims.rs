@@ -18,7 +18,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::{Mutex, mpsc};
 
-use super::probe::{links_of, packet_socket};
+use super::probe::links_of;
 
 /// "Local Experimental EtherType 1" of IEEE 802. The signature tells claims from other uses.
 const ETHER_TYPE: u16 = 0x88b5;
@@ -64,7 +64,7 @@ pub(super) struct ClaimSocket {
 impl ClaimSocket {
     pub(super) fn open(corosync_key: PathBuf, cluster: &str) -> io::Result<Self> {
         #[expect(deprecated, reason = "sound with a handle that owns its descriptor; the replacement is an unsafe fn")]
-        let socket = AsyncFd::with_interest(packet_socket(ETHER_TYPE)?, Interest::READABLE)?;
+        let socket = AsyncFd::with_interest(node::ethernet::packet_socket(ETHER_TYPE)?, Interest::READABLE)?;
         Ok(Self { socket, corosync_key, cluster: cluster.to_owned(), key: Mutex::default() })
     }
 

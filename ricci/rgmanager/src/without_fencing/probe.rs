@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddrV6};
-use std::num::NonZeroU32;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::time::{Duration, Instant};
 
@@ -11,9 +10,10 @@ use engine::addresses::{HardwareAddress, ProbeResult};
 use machine::links;
 use machine::netlink::{self, Link};
 use model::conf::services::without_fencing::FloatingAddress;
+use node::ethernet::packet_socket;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{
-    AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, ipproto, recv, sendto, socket_with, sockopt,
+    AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, ipproto, recv, sendto, socket_with, sockopt,
 };
 
 use super::packets::{self, ALL_NODES, Answer, ETHER_TYPE_ARP};
@@ -36,12 +36,6 @@ struct LinkedAddress {
     address: IpAddr,
     link: Link,
     own: HardwareAddress,
-}
-
-/// A packet socket that receives this protocol on all links.
-pub(super) fn packet_socket(ether_type: u16) -> io::Result<OwnedFd> {
-    let protocol = NonZeroU32::new(ether_type.to_be().into()).map(Protocol::from_raw);
-    Ok(socket_with(AddressFamily::PACKET, SocketType::DGRAM, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, protocol)?)
 }
 
 /// The sockets for the families of some addresses.

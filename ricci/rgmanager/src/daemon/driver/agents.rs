@@ -92,6 +92,7 @@ impl Driver {
                     without_fencing::adapt_run(&mut spec);
                 }
                 spec.allows_leftovers = self.servers.with_leftovers.contains(&run.service);
+                self.add_forwarding(&mut spec);
                 self.agents.runs.start(spec);
             });
         }

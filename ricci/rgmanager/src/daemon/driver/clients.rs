@@ -201,6 +201,10 @@ impl Driver {
         self.add_evidence(&mut status);
         self.files.follow_status(&status);
         self.databases.follow_status(&status);
+        self.connections.follow_status(&status);
+        if let Some(conf) = &self.conf.model {
+            self.poolers.follow(conf, &status);
+        }
         self.clients.feed.publish(status);
         self.clients.gathering = (begun.elapsed() * GATHERING_PER_COST).min(limit).max(STATUS_GATHERING);
     }

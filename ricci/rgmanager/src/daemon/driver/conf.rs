@@ -82,6 +82,7 @@ impl Driver {
         self.client_checks.follow(&conf);
         self.addresses.follow(&conf);
         self.lost_addresses.follow(&conf);
+        self.connections.follow(&conf);
         let mut connectivity = conf.connectivity.clone();
         connectivity.lost_after_ms = connectivity.lost_after_ms.saturating_add(conf.totem.work_ms());
         self.targets.follow(&connectivity);

@@ -125,7 +125,7 @@ impl Driver {
         let done = self.beside.clone();
         self.tasks.spawn(async move {
             let power = hypervisor::guest_power(&agents, &devices).await;
-            let _ = done.send(BackgroundResult::Hypervisor(Box::new(Event::GuestQueried { victim, power }))).await;
+            let _ = done.send(BackgroundResult::Event(Box::new(Event::GuestQueried { victim, power }))).await;
         });
     }
 
@@ -134,7 +134,7 @@ impl Driver {
         let done = self.beside.clone();
         let report = move |guests: &BTreeMap<NodeId, Guest>| {
             let hosts = guests.iter().filter_map(|(node, guest)| Some((*node, guest.host.clone()?))).collect();
-            drop(done.try_send(BackgroundResult::Hypervisor(Box::new(Event::GuestHostsSeen { hosts }))));
+            drop(done.try_send(BackgroundResult::Event(Box::new(Event::GuestHostsSeen { hosts }))));
             let managed = guests.iter().filter(|(_, guest)| guest.ha_resource.is_some()).map(|(node, _)| *node);
             drop(done.try_send(BackgroundResult::Evidence(EvidenceEvent::HaManaged(managed.collect()))));
         };

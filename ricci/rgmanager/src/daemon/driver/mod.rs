@@ -15,6 +15,7 @@ mod fast_detection;
 mod fence_checks;
 mod fence_confirmations;
 mod fencing;
+mod lingering;
 mod lost_addresses;
 mod planned_moves;
 mod replication;
@@ -56,10 +57,12 @@ use super::reboot;
 use crate::alarms::{self, Alarms, Evacuation};
 use crate::client_checks::{self, ClientChecks};
 use crate::conf::writer::{Disk, DiskResult};
+use crate::connections::Connections;
 use crate::connectivity::{TargetReport, Targets};
 use crate::control::socket::Question;
 use crate::control::status_stream::Feed;
 use crate::databases::Databases;
+use crate::databases::poolers::Poolers;
 use crate::fast_detection::{Heartbeats, Power};
 use crate::fencing::attempt_note::FenceNote;
 use crate::fencing::watchdog::Watchdog;
@@ -67,6 +70,7 @@ use crate::membership::leaving::LeaveReporter;
 use crate::membership::{pauses, qdevice};
 use crate::options::{Options, StartError};
 use crate::prerequisites::Observer;
+use crate::resources::address::temporary;
 use crate::resources::agents::Runs;
 use crate::resources::kernel_events::{self, KernelWatch, NodeChange, ResourceNotice};
 use crate::resources::replicas::{ReplicaRequest, Replicas};
@@ -173,8 +177,8 @@ enum BackgroundResult {
         query: u64,
         has_left: bool,
     },
-    /// The answer of a hypervisor.
-    Hypervisor(Box<Event>),
+    /// An answer that goes straight to the engine.
+    Event(Box<Event>),
     /// corosync runs with other timeouts.
     CorosyncTimes(cluster::watchdog::CorosyncTimes),
     /// corosync was too busy to activate its configuration.
@@ -261,6 +265,9 @@ pub(crate) struct Driver {
     targets: Targets,
     addresses: AddressWorker,
     lost_addresses: LostAddresses,
+    connections: Connections,
+    lingering: lingering::LingeringTasks,
+    poolers: Poolers,
     alarms: Alarms,
     client_checks: ClientChecks,
     evacuation: Evacuation,
@@ -322,6 +329,8 @@ impl Driver {
         let watch = crate::service_files::watch::FileWatch::new(&options.socket, clock, alarms.connect().1);
         tasks.spawn(watch.clone().run());
         tasks.spawn(watch.clone().follow_reloads(watched.failed_jobs()));
+        let (poolers, pooler_task) = Poolers::new(options.places.secrets.clone(), alarms.connect().1, clock);
+        tasks.spawn(pooler_task);
         let driver = Self {
             engine,
             clock,
@@ -330,7 +339,7 @@ impl Driver {
             servers: servers::ServerState::default(),
             strays: stray_units::StrayUnits::default(),
             files: service_files::ServiceFiles::new(watch),
-            databases: Databases::new(&options),
+            databases: Databases::new(&options, poolers.pauser()),
             options,
             connection: Connection::new(NodeId(0)),
             conf: ActiveConf::default(),
@@ -347,6 +356,9 @@ impl Driver {
             targets,
             addresses,
             lost_addresses: LostAddresses::default(),
+            connections: Connections::default(),
+            lingering: BTreeMap::new(),
+            poolers,
             alarms,
             client_checks,
             evacuation: Evacuation::default(),
@@ -400,6 +412,10 @@ impl Driver {
         self.alarms.start(node, &self.options, self.watched.appeared(), self.agents.runs.servers());
         self.start_evidence();
         self.join_stray_group();
+        if self.options.places.sets_addresses {
+            self.watchdog.feed_during(Box::pin(temporary::undo_all())).await;
+            self.tasks.spawn(Box::pin(self.connections.track()));
+        }
         // Its start at boot fails if that of corosync does.
         if self.conf.model.as_ref().is_some_and(|conf| conf.qdevice.is_some()) {
             self.tasks.spawn(qdevice::follow(true));
@@ -578,7 +594,7 @@ impl Driver {
             LoopEvent::Beside(BackgroundResult::LeaveQueried { node, query, has_left }) => {
                 self.happen(Event::LeaveQueried { node, query, has_left })
             }
-            LoopEvent::Beside(BackgroundResult::Hypervisor(event)) => self.happen(*event),
+            LoopEvent::Beside(BackgroundResult::Event(event)) => self.happen(*event),
             LoopEvent::Beside(BackgroundResult::CorosyncTimes(times)) => self.reported.times_seen = times,
             LoopEvent::Beside(BackgroundResult::RetryReload { asks, qdevice_outdated }) => {
                 self.conf.qdevice_outdated |= qdevice_outdated;
@@ -649,6 +665,10 @@ impl Driver {
             }
             Action::RunAgent { id, run } => self.run_agent(id, run),
             Action::AbortRun { id } => self.abort_run(id),
+            Action::FinishConnections { servers, addresses, limit_ms } => {
+                self.finish_connections(&servers, addresses, limit_ms);
+            }
+            Action::EndLingering { instance, addresses } => self.end_lingering(&instance, addresses),
             Action::RunFence { id, victim, method } => self.run_fence(id, &victim, method),
             Action::QueryGuest { victim, devices } => self.query_guest(victim, devices),
             Action::QueryLeave { node, query } => self.query_leave(node, query),

@@ -94,6 +94,9 @@ impl Driver {
         // Best effort: a new daemon replaces it anyway.
         let _ = std::fs::remove_file(&self.options.socket);
         self.tasks.shutdown().await;
+        if self.options.places.sets_addresses {
+            crate::resources::address::temporary::undo_all().await;
+        }
         drop(reports);
         let disk = self.disk;
         if tokio::task::spawn_blocking(move || disk.finish()).await.is_err() {

@@ -6,6 +6,7 @@
 mod accounts;
 mod connection_limit;
 mod copy;
+mod drain;
 mod events;
 mod files;
 mod history;
@@ -37,6 +38,7 @@ use self::session::{LOG, Log, Row, Session, silent};
 use super::folder::{self, Folder, text};
 use super::replay_progress::ReplayProgress;
 use super::server::{ANSWER_WAIT, Context, FollowAbility, Server, ServerObservation, State};
+use super::switchover::{ClientSession, DrainStage};
 use super::{DriverResult, unit};
 
 /// For a crash recovery, and for applying the relay log.
@@ -430,6 +432,11 @@ impl Server for Mariadb {
     }
 
     /// The end of the log is never reported, because privileged accounts can write until the server has ended.
+    async fn end_idle_sessions(&mut self, ctx: &Context, stage: DrainStage) -> DriverResult<Vec<ClientSession>> {
+        let files = self.files(&ctx.job.database).await?;
+        self.end_sleeping_sessions(&files, stage).await
+    }
+
     async fn stop(&mut self, ctx: &Context) -> DriverResult<Option<Position>> {
         if self.is_down {
             return Ok(None);

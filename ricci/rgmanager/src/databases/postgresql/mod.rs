@@ -8,12 +8,13 @@ mod alter_system;
 mod backups;
 mod closed_standby;
 mod collation;
+mod drain;
 mod files;
 mod history;
 mod read_only;
 mod readers;
 mod requirements;
-mod session;
+pub(super) mod session;
 mod settings;
 mod shutdown;
 mod slots;
@@ -50,6 +51,7 @@ use self::source::{PROMOTIONS, WRITE_WAIT};
 use super::folder::{self, Folder, text};
 use super::replay_progress::ReplayProgress;
 use super::server::{ANSWER_WAIT, Context, FollowAbility, Server, ServerObservation, StandbyProgress, State};
+use super::switchover::{ClientSession, DrainStage};
 use super::{DriverResult, unit};
 
 /// For replaying the log.
@@ -132,6 +134,8 @@ pub(super) struct Postgresql {
     known_term: Option<u64>,
     /// The last query got no answer in time.
     is_hung: bool,
+    /// When the last checkpoint before a stop ended.
+    checkpointed: Option<Instant>,
     /// The final position of a frozen standby, and the end of its last complete record.
     frozen: Option<(Position, u64)>,
     /// The checkpointer has noticed that commits must wait.
@@ -575,6 +579,18 @@ impl Server for Postgresql {
 
     async fn stop(&mut self, ctx: &Context) -> DriverResult<Option<Position>> {
         self.shut_down(ctx, false).await
+    }
+
+    async fn prepare_demotion(&mut self, ctx: &Context) {
+        if let Ok(files) = self.files(&ctx.job.database).await {
+            self.checkpoint(&files).await;
+        }
+    }
+
+    async fn end_idle_sessions(&mut self, ctx: &Context, stage: DrainStage) -> DriverResult<Vec<ClientSession>> {
+        let files = self.files(&ctx.job.database).await?;
+        let rows = self.query_within(&files, &drain::statements(stage), ANSWER_WAIT).await?;
+        Ok(rows.iter().filter_map(drain::read_session).collect())
     }
 
     async fn demote(&mut self, ctx: &Context) -> DriverResult<Option<Position>> {

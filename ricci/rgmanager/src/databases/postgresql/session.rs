@@ -5,10 +5,12 @@ use std::path::Path;
 
 use bytes::BytesMut;
 use fallible_iterator::FallibleIterator as _;
+use node::client_checks::BoxedStream;
+use node::client_checks::postgresql::Login;
 use postgres_protocol::message::backend::{DataRowBody, ErrorResponseBody, Message};
 use postgres_protocol::message::frontend;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::UnixStream;
+use tokio::net::{TcpStream, UnixStream};
 
 use crate::databases::DriverResult;
 use crate::databases::folder::text;
@@ -40,10 +42,10 @@ const PARAMETERS: [(&str, &str); 11] = [
 
 /// The values of a row as texts; NULL is empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Row(pub(super) Vec<String>);
+pub(in crate::databases) struct Row(pub(super) Vec<String>);
 
 impl Row {
-    pub(super) fn text(&self, column: usize) -> &str {
+    pub(in crate::databases) fn text(&self, column: usize) -> &str {
         self.0.get(column).map_or("", String::as_str)
     }
 
@@ -66,17 +68,34 @@ pub(super) fn lsn(text: &str) -> Option<u64> {
     Some((u64::from(u32::from_str_radix(high, 16).ok()?) << 32) | u64::from(u32::from_str_radix(low, 16).ok()?))
 }
 
-pub(super) struct Session {
-    stream: UnixStream,
+pub(in crate::databases) struct Session {
+    stream: BoxedStream,
     received: BytesMut,
+    /// The names of the columns in the last answer.
+    columns: Vec<String>,
 }
 
 impl Session {
+    fn over(stream: BoxedStream) -> Self {
+        Self { stream, received: BytesMut::new(), columns: Vec::new() }
+    }
+
+    /// A session with another server, such as the admin console of a PgBouncer.
+    pub(in crate::databases) async fn log_in(stream: TcpStream, login: Login<'_>) -> DriverResult<Self> {
+        let logged_in = Box::pin(node::client_checks::postgresql::log_in(Box::new(stream), login)).await;
+        logged_in.map(Self::over).map_err(|fault| fault.text.text())
+    }
+
+    /// The number of a column in the last answer.
+    pub(in crate::databases) fn column(&self, name: &str) -> DriverResult<usize> {
+        self.columns.iter().position(|it| it == name).ok_or_else(|| format!("its answer has no column {name}"))
+    }
+
     /// `replicates`: the session also accepts replication commands.
     pub(super) async fn open(socket: &Path, replicates: bool) -> DriverResult<Self> {
         let stream = UnixStream::connect(socket).await;
         let stream = stream.map_err(|error| format!("cannot connect to {}: {error}", socket.display()))?;
-        let mut session = Self { stream, received: BytesMut::new() };
+        let mut session = Self::over(Box::new(stream));
         let mut request = BytesMut::new();
         let parameters = PARAMETERS.into_iter().chain(TIMEOUTS.map(|name| (name, "0")));
         let parameters = parameters.chain(replicates.then_some(("replication", "database")));
@@ -92,7 +111,7 @@ impl Session {
     }
 
     /// The rows of all statements. After an error, the session must be dropped.
-    pub(super) async fn query(&mut self, statements: &str) -> DriverResult<Vec<Row>> {
+    pub(in crate::databases) async fn query(&mut self, statements: &str) -> DriverResult<Vec<Row>> {
         let mut request = BytesMut::new();
         frontend::query(statements, &mut request).map_err(text)?;
         self.exchange(&request).await
@@ -129,6 +148,9 @@ impl Session {
         loop {
             match Message::parse(&mut self.received).map_err(text)? {
                 Some(Message::ReadyForQuery(_)) => return Ok(rows),
+                Some(Message::RowDescription(row)) => {
+                    self.columns = row.fields().map(|field| Ok(field.name().to_owned())).collect().map_err(text)?;
+                }
                 Some(Message::DataRow(row)) => rows.push(read_row(&row)?),
                 Some(Message::ErrorResponse(error)) => return Err(read_error(&error)),
                 Some(_) => {}

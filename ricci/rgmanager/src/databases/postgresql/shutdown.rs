@@ -47,6 +47,12 @@ async fn end_senders(files: &Files) {
 }
 
 impl Postgresql {
+    /// Clients can still write during this checkpoint, but not during that of the stop.
+    pub(super) async fn checkpoint(&mut self, files: &Files) {
+        drop(self.query_within(files, "checkpoint", CHECKPOINT_WAIT).await);
+        self.checkpointed = Some(Instant::now());
+    }
+
     /// `leaves_archiver`: returns while the archiver of a primary still works, and notes that in `archives`.
     pub(super) async fn shut_down(&mut self, ctx: &Context, leaves_archiver: bool) -> DriverResult<Option<Position>> {
         self.archivist = None;
@@ -65,10 +71,13 @@ impl Postgresql {
             tracing::warn!("database {}: killing the server because it does not respond", ctx.job.database.name);
             unit::signal(&files.unit, "SIGKILL").await;
         } else if was_primary && self.session.is_some() {
-            // Clients can still write now, but not during the checkpoint of the stop.
+            if self.checkpointed.take().is_none_or(|at| at.elapsed() > CHECKPOINT_WAIT) {
+                self.checkpoint(&files).await;
+            }
             // A restore needs a commit after its time.
-            let commit = if ctx.job.database.backup().is_some() { "; select pg_current_xact_id()" } else { "" };
-            drop(self.query_within(&files, &format!("checkpoint{commit}"), CHECKPOINT_WAIT).await);
+            if ctx.job.database.backup().is_some() {
+                drop(self.query_within(&files, "select pg_current_xact_id()", CHECKPOINT_WAIT).await);
+            }
         }
         self.note_password(&ctx.job.database, &files).await;
         self.frozen = None;

@@ -3,6 +3,7 @@
 //! Redis lets a primary replace the data of its standbys without any check. Every server therefore starts as a standby
 //! of nobody, and a standby follows a primary only after `position` has shown that it loses nothing by that.
 
+mod drain;
 mod files;
 mod limits;
 mod position;
@@ -26,6 +27,7 @@ use self::position::{PositionRecord, ServerInfo, TITLE, TermRecord};
 use self::settings::{ADMINISTRATOR, Logins, NOBODY, REPLICATOR};
 use super::folder::{self, Folder, text};
 use super::server::{ANSWER_WAIT, Context, FollowAbility, Server, ServerObservation, State, local_setting};
+use super::switchover::{ClientSession, DrainStage};
 use super::{DriverResult, unit};
 
 /// For loading or saving all data.
@@ -52,6 +54,7 @@ pub(super) fn read_output(text: &str) {
     drop(ServerInfo::read(text).map(|info| (info.fit(info.record(), 1), info.followers(), info.next_title(1))));
     let _ = (PositionRecord::read(text), installed::version(text), installed::value(text, "dir"));
     let _ = installed::is_empty_snapshot(text.as_bytes());
+    let _ = drain::Client::read(text);
     let mut session = Session::new(tokio::io::join(text.as_bytes(), tokio::io::sink()));
     drop(futures_util::FutureExt::now_or_never(session.run(LOOK)));
 }
@@ -336,6 +339,18 @@ impl Server for Redis {
             }
         }
         Ok(())
+    }
+
+    async fn end_idle_sessions(&mut self, ctx: &Context, stage: DrainStage) -> DriverResult<Vec<ClientSession>> {
+        let files = self.files(&ctx.job.database).await?;
+        let list = self.ask(&files, &[&["CLIENT", "LIST"]]).await?.concat();
+        let clients = Vec::from_iter(list.lines().filter_map(drain::Client::read));
+        let kills =
+            Vec::from_iter(clients.iter().filter(|it| it.may_end(stage)).map(|it| ["CLIENT", "KILL", "ID", it.id]));
+        if !kills.is_empty() {
+            self.ask(&files, &Vec::from_iter(kills.iter().map(|kill| &kill[..]))).await?;
+        }
+        Ok(clients.iter().map(|it| it.session).collect())
     }
 
     async fn demote(&mut self, ctx: &Context) -> DriverResult<Option<Position>> {

@@ -221,6 +221,7 @@ impl Step<'_> {
             still_used_by: None,
             is_first: false,
             hands_over: false,
+            lingering_ms: None,
         };
         let spec = match plan(RunId(0), &start, false, times) {
             Ok(spec) => RunSpec { action: Some("validate-all"), ..spec },

@@ -1,7 +1,7 @@
 //! Sets an IPv4 address with one message to the kernel, on the link and with the prefix that IPaddr2 would choose.
 
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use machine::netlink::{self, AF_INET, OwnAddress, REQUEST, RTM_GETROUTE, ask, attribute, attributes, number_u32};
 
@@ -10,7 +10,8 @@ const RTA_OIF: u16 = 4;
 const RTA_GATEWAY: u16 = 5;
 
 /// Where the address is now. If there are several places, the agent handles it.
-pub(super) fn find(address: Ipv4Addr) -> io::Result<Option<OwnAddress>> {
+pub(super) fn find(address: impl Into<IpAddr>) -> io::Result<Option<OwnAddress>> {
+    let address = address.into();
     let mut with_it = netlink::addresses()?.into_iter().filter(|own| own.address == address);
     Ok(with_it.next().filter(|_| with_it.next().is_none()))
 }

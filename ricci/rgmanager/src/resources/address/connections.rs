@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use machine::netlink::{AF_INET, AF_INET6, CHANGE, DUMP, ask, attributes, number_u32};
 use rustix::io::Errno;
@@ -19,6 +19,9 @@ const IPPROTO_TCP: u8 = 6;
 /// INET_DIAG_INFO, which a query selects by its bit.
 const INFO: u16 = 2;
 const SELECT_INFO: u8 = 1 << (INFO - 1);
+/// INET_DIAG_BC_S_COND and INET_DIAG_BC_D_COND.
+const LOCAL_END: u8 = 7;
+const REMOTE_END: u8 = 8;
 
 const ESTABLISHED: u8 = 1;
 const SYN_SENT: u8 = 2;
@@ -39,7 +42,7 @@ const QUIET_MS: u32 = 20;
 
 /// A connection as reported by the kernel.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Connection {
+pub(crate) struct Connection {
     family: u8,
     state: u8,
     retransmits: u8,
@@ -79,19 +82,52 @@ impl Connection {
     }
 
     /// Whether a client can send another request.
-    pub(super) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         matches!(self.state, ESTABLISHED | CLOSE_WAIT)
+    }
+
+    /// Whether a client would notice if the connection vanished.
+    pub(crate) fn has_client(&self) -> bool {
+        self.is_open() || self.state == SYN_RECEIVED || self.unacknowledged > 0
+    }
+
+    /// Whether it is being opened, or has carried data within this time.
+    pub(crate) fn is_active_within(&self, ms: u32) -> bool {
+        self.state == SYN_RECEIVED || (self.is_open() && self.received_ms.min(self.sent_ms) < ms)
+    }
+
+    pub(crate) fn local_port(&self) -> u16 {
+        self.id.first_chunk().copied().map_or(0, u16::from_be_bytes)
+    }
+
+    /// The other end.
+    pub(crate) fn peer(&self) -> Option<SocketAddr> {
+        let bytes = self.id.get(20..)?;
+        let address = match self.family {
+            AF_INET => IpAddr::from(*bytes.first_chunk::<4>()?),
+            _ => IpAddr::from(*bytes.first_chunk::<16>()?).to_canonical(),
+        };
+        Some((address, u16::from_be_bytes(*self.id.get(2..)?.first_chunk()?)).into())
     }
 }
 
 /// All connections of the address that are not closed.
-pub(super) fn list(address: IpAddr) -> io::Result<Vec<Connection>> {
+pub(crate) fn list(address: IpAddr) -> io::Result<Vec<Connection>> {
+    query(&only(LOCAL_END, address))
+}
+
+/// Whether a program on this node has connected to the address.
+pub(super) fn has_local_client(address: IpAddr) -> bool {
+    query(&only(REMOTE_END, address)).is_ok_and(|all| all.iter().any(Connection::is_open))
+}
+
+fn query(filter: &[u8]) -> io::Result<Vec<Connection>> {
     let mut found = Vec::new();
     for family in FAMILIES {
         let mut question = vec![family, IPPROTO_TCP, SELECT_INFO, 0];
         question.extend(STATES.iter().fold(0_u32, |all, state| all | 1 << state).to_ne_bytes());
         question.resize(56, 0);
-        question.extend(only(address));
+        question.extend(filter);
         ask(Some(SOCK_DIAG), (SOCK_DIAG_BY_FAMILY, DUMP), &question, |body| found.extend(read(body)))?;
     }
     Ok(found)
@@ -115,16 +151,16 @@ fn destroy(connection: &Connection) -> io::Result<()> {
     ask(Some(SOCK_DIAG), (SOCK_DESTROY, CHANGE), &order, |_| {})
 }
 
-/// INET_DIAG_REQ_BYTECODE with one condition, INET_DIAG_BC_S_COND: the local address. On a match, the program jumps to
-/// its end; otherwise it jumps past the end, which excludes the connection.
-fn only(address: IpAddr) -> Vec<u8> {
+/// INET_DIAG_REQ_BYTECODE with one condition: the address of one end. On a match, the program jumps to its end;
+/// otherwise it jumps past the end, which excludes the connection.
+fn only(end: u8, address: IpAddr) -> Vec<u8> {
     let (family, bits, length, octets) = match address {
         IpAddr::V4(address) => (AF_INET, 32, 16_u8, address.octets().to_vec()),
         IpAddr::V6(address) => (AF_INET6, 128, 28, address.octets().to_vec()),
     };
     let past_the_end = u16::from(length) + 4;
     let mut filter = [past_the_end.to_ne_bytes(), 1_u16.to_ne_bytes()].concat();
-    filter.extend([7, length]);
+    filter.extend([end, length]);
     filter.extend(past_the_end.to_ne_bytes());
     filter.extend([family, bits, 0, 0]);
     // Any port.

@@ -8,21 +8,28 @@ use machine::atomic_files::off_loop;
 use machine::netlink;
 
 use super::connections::{self, Connection};
-use super::firewall::Hold;
-use super::{probe, remove};
+use super::{HOLD_LIMIT, firewall, probe, remove};
 use crate::resources::run::RunSpec;
 
 /// Resets the open connections while their clients can still be notified. Those that connect again at once wait for the
 /// next owner.
-pub(crate) async fn before_stop(spec: &RunSpec) -> Option<Hold> {
-    let address = probe::any_address_of(spec)?;
+pub(crate) async fn before_stop(spec: &RunSpec) {
+    let Some(address) = probe::any_address_of(spec) else { return };
     if with_open_connections(spec, address, |_| {}).await == 0 {
-        return None;
+        return;
     }
-    let hold = if remove::has_namespace(spec) { None } else { Some(Hold::begin(address).await) };
+    if !remove::has_namespace(spec) {
+        firewall::hold(address, HOLD_LIMIT).await;
+    }
     let count = with_open_connections(spec, address, connections::close).await;
     tracing::info!("closed {count} connections to {address} before its removal");
-    hold
+}
+
+/// Lets new connections through again, whether the stop has succeeded or not.
+pub(crate) async fn end_hold(spec: &RunSpec) {
+    if let Some(address) = probe::any_address_of(spec) {
+        firewall::release(address).await;
+    }
 }
 
 /// Returns their number. An address that stays on the node keeps its connections.

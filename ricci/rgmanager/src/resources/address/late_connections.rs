@@ -7,13 +7,12 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 use std::time::{Duration, Instant};
 
+use node::ethernet::packet_socket;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::net::{
-    AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, ipproto, recv, sendto, socket_with,
-};
+use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, ipproto, recv, sendto, socket_with};
 
-/// By then the next owner has announced the address, or it will not start there soon.
-const LIMIT: Duration = Duration::from_secs(5);
+use super::segments::Segment;
+
 /// Some clients still send to this node after the announcement.
 const STRAGGLERS: Duration = Duration::from_secs(1);
 /// More requests than this indicate a flood.
@@ -21,9 +20,6 @@ const KEPT_MAX: usize = 4096;
 const ETH_P_IP: u16 = 0x0800;
 const ETH_P_ARP: u16 = 0x0806;
 const PACKET_MAX: usize = 2048;
-const TCP: u8 = 6;
-const SYN: u8 = 0x02;
-const ACK: u8 = 0x10;
 
 /// Copies of incoming packets, including those that the firewall drops.
 pub(super) struct PacketCapture {
@@ -37,22 +33,18 @@ impl PacketCapture {
     /// Starts storing requests.
     pub(super) fn open(address: Ipv4Addr) -> io::Result<Self> {
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-        let copies = |kind: u16| {
-            let protocol = std::num::NonZeroU32::new(kind.to_be().into()).map(Protocol::from_raw);
-            socket_with(AddressFamily::PACKET, SocketType::DGRAM, flags, protocol)
-        };
         Ok(Self {
             address,
-            packets: copies(ETH_P_IP)?,
-            announcements: copies(ETH_P_ARP)?,
+            packets: packet_socket(ETH_P_IP)?,
+            announcements: packet_socket(ETH_P_ARP)?,
             out: socket_with(AddressFamily::INET, SocketType::RAW, flags, Some(ipproto::RAW))?,
         })
     }
 
-    /// Stores requests until the next owner has the address, and forwards them. Stops automatically.
-    pub(super) fn pass_on(self) {
+    /// Stores requests until the next owner has the address, and forwards them. Gives up after the limit.
+    pub(super) fn pass_on(self, limit: Duration) {
         let mut kept = Vec::new();
-        let mut end = Instant::now() + LIMIT;
+        let mut end = Instant::now() + limit;
         let mut is_announced = false;
         let mut buffer = vec![0; PACKET_MAX];
         while let Some(left) = end.checked_duration_since(Instant::now()) {
@@ -89,40 +81,20 @@ fn sender(packet: &[u8]) -> Option<Ipv4Addr> {
 
 /// The packet, if it is a TCP connection request to the address.
 fn connection_request(packet: &[u8], address: Ipv4Addr) -> Option<Vec<u8>> {
-    let header = usize::from(packet.first()? & 0xf) * 4;
     let length = usize::from(u16::from_be_bytes([*packet.get(2)?, *packet.get(3)?]));
-    let is_for_it = packet.get(9) == Some(&TCP) && packet.get(16..20)? == address.octets();
     // The link layer may add padding.
-    let mut packet = packet.get(..length).filter(|_| is_for_it)?.to_vec();
-    let flags = packet.get(header..)?.get(13)?;
-    if flags & (SYN | ACK) != SYN {
-        return None;
-    }
+    let packet = packet.get(..length)?;
+    let (segment, start) =
+        Segment::read(packet).filter(|(it, _)| it.to.ip() == address && it.is_connection_request())?;
+    let mut packet = packet.to_vec();
     // Virtual links leave the checksum to the receiver.
-    let sum = tcp_checksum(&packet, header);
-    packet.get_mut(header + 16..header + 18)?.copy_from_slice(&sum.to_be_bytes());
+    segment.set_checksum(&mut packet[start..]);
     Some(packet)
-}
-
-/// RFC 9293: over both addresses, the protocol, the length, and the segment without its checksum.
-fn tcp_checksum(packet: &[u8], header: usize) -> u16 {
-    let addresses = &packet[12..20];
-    let segment = &packet[header..];
-    let mut sum = u32::from(TCP) + u32::try_from(segment.len()).unwrap_or_default();
-    for (at, pair) in addresses.chunks(2).chain(segment.chunks(2)).enumerate() {
-        // The addresses take four 16-bit words before the segment, whose ninth word is the checksum.
-        if at != 4 + 8 {
-            sum += u32::from(u16::from_be_bytes([pair[0], pair.get(1).copied().unwrap_or_default()]));
-        }
-    }
-    while sum > 0xffff {
-        sum = (sum & 0xffff) + (sum >> 16);
-    }
-    !u16::try_from(sum).unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::segments::{ACK, SYN, TCP};
     use super::*;
 
     /// From 10.77.0.200 to 10.77.0.100, port 80.

@@ -5,19 +5,22 @@
 //! service is ready: new connections wait, the server completes its responses, the address is removed, and the next
 //! owner gets the waiting connections. `is_in_place` spares a regular check the processes of the agent. In all other
 //! cases the agent does the work. Whoever removes an address has `disconnect` end its connections. `restore` puts back
-//! an address that another program has removed.
+//! an address that another program has removed. With `lingering`, open connections finish on the old node instead.
 
 mod assign;
-mod connections;
+pub(crate) mod connections;
 pub(crate) mod disconnect;
 mod firewall;
 mod late_connections;
+pub(crate) mod lingering;
 pub mod probe;
 mod process_sockets;
 pub(crate) mod record;
 mod remove;
 pub(crate) mod restore;
+pub(crate) mod segments;
 pub(super) mod stop_marks;
+pub(crate) mod temporary;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -29,7 +32,6 @@ use engine::Operation;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use self::firewall::Hold;
 use self::late_connections::PacketCapture;
 pub(crate) use self::remove::{is_gone, remove_at_once, remove_leftover};
 use super::paths::AGENT_STATE;
@@ -39,6 +41,8 @@ use machine::netlink;
 use machine::process::essentials;
 use machine::process::{self, Program, Termination};
 
+/// By then the address has left the node, and the next owner has announced it or will not do so soon.
+pub(crate) const HOLD_LIMIT: Duration = Duration::from_secs(5);
 /// Time for responses that the server has started. New connections wait meanwhile.
 const ANSWERS_LIMIT: Duration = Duration::from_secs(1);
 const ANSWERS_LIMIT_MS: u32 = 1000;
@@ -165,22 +169,17 @@ fn announcer(address: Ipv4Addr) -> PathBuf {
 /// Removes the address for a stop operation if the service is ready on the next node. `false`: the agent must stop it.
 pub(super) async fn hand_over(spec: &RunSpec) -> bool {
     let Some(address) = address_of(spec) else { return false };
-    if !wait_for_announcer(address).await {
+    if !await_announcements(address.into()).await {
         return false;
     }
-    end_announcement(address).await;
     let Ok(Some(place)) = assign::find(address) else { return false };
     if !record::includes(spec, &place) {
         return false;
     }
-    match PacketCapture::open(address) {
-        Ok(latecomers) => drop(std::thread::spawn(move || latecomers.pass_on())),
-        Err(error) => tracing::debug!("cannot hand over connections to {address}: {error}"),
-    }
-    let hold = Hold::begin(address.into()).await;
-    finish_answers(address).await;
+    hold_for_next_owner(address.into(), HOLD_LIMIT).await;
+    finish_answers(address.into()).await;
     let removed = netlink::remove(&place);
-    tokio::spawn(hold.end());
+    tokio::spawn(firewall::release(address.into()));
     record::after_stop(spec);
     disconnect::after_stop(spec);
     removed
@@ -188,22 +187,42 @@ pub(super) async fn hand_over(spec: &RunSpec) -> bool {
         .is_ok()
 }
 
+/// Makes new connections wait until the address has stopped. Those over IPv4 are passed on as soon as the next owner
+/// announces the address; otherwise their clients repeat them after a second.
+pub(crate) async fn hold_for_next_owner(address: IpAddr, limit: Duration) {
+    if firewall::is_held(address) {
+        return;
+    }
+    if let IpAddr::V4(address) = address {
+        match PacketCapture::open(address) {
+            Ok(latecomers) => drop(std::thread::spawn(move || latecomers.pass_on(limit))),
+            Err(error) => tracing::debug!("cannot hand over connections to {address}: {error}"),
+        }
+    }
+    firewall::hold(address, limit).await;
+}
+
 /// Announcements of an address that has just arrived would direct clients back to this node. The service keeps running
 /// while they end. `false`: they did not end, and the agent must kill their program.
-async fn wait_for_announcer(address: Ipv4Addr) -> bool {
+pub(crate) async fn await_announcements(address: IpAddr) -> bool {
+    let IpAddr::V4(address) = address else { return true };
     let ended = async {
         while announcer(address).exists() {
             tokio::time::sleep(ANNOUNCER_POLL).await;
         }
     };
-    tokio::time::timeout(ANNOUNCER_WAIT, ended).await.is_ok()
+    let has_ended = tokio::time::timeout(ANNOUNCER_WAIT, ended).await.is_ok();
+    if has_ended {
+        end_announcement(address).await;
+    }
+    has_ended
 }
 
 /// Closes each connection to the address once its client is no longer waiting for a response.
-async fn finish_answers(address: Ipv4Addr) {
+async fn finish_answers(address: IpAddr) {
     let begun = Instant::now();
     loop {
-        let all = connections::list(address.into()).unwrap_or_else(|error| {
+        let all = connections::list(address).unwrap_or_else(|error| {
             tracing::debug!("cannot list connections to {address}: {error}");
             Vec::new()
         });

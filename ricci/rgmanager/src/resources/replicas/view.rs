@@ -105,6 +105,7 @@ impl View {
             still_used_by: None,
             is_first: false,
             hands_over: false,
+            lingering_ms: None,
         })
     }
 
