@@ -487,6 +487,7 @@ mod tests {
             owner: None,
             last_owner: None,
             unstopped_on: None,
+            lingers_on: None,
             restarts: 0,
             last_transition: Some(Time(changed)),
             reason: Reason::Autostart,

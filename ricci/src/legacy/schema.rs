@@ -18,7 +18,10 @@ pub(super) fn grammar() -> Element {
     let nested = nested.map(|element| element.name_and_home().0);
     let nested = nested.filter(|name| KINDS.iter().all(|kind| kind.name != *name));
     let nested = nested.map(|name| any_content(Element::new("element").with("name", name)));
-    let inside = pattern("choice", [&elements::DATABASE_SETTING, &elements::DATABASE_ACCESS].map(element));
+    let inside = pattern(
+        "choice",
+        [&elements::DATABASE_SETTING, &elements::DATABASE_ACCESS, &elements::DATABASE_POOLER].map(element),
+    );
     let database = element(&elements::DATABASE).holding(pattern("zeroOrMore", [inside]));
     let children = children.chain(nested).chain([element(&ACTION), element(&elements::CLIENT_CHECK), database]);
     let anything = any_content(pattern("element", [Element::new("anyName")]));

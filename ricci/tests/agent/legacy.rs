@@ -151,6 +151,7 @@ fn status(state: ServiceState) -> ClusterStatus {
         owner: Some(NodeName::from("n1")),
         last_owner: None,
         unstopped_on: None,
+        lingers_on: None,
         restarts: 0,
         last_transition: None,
         reason: Reason::Autostart,

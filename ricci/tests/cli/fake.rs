@@ -222,6 +222,7 @@ pub(crate) fn service(name: &str, state: ServiceState, owner: Option<&str>, last
         owner: owner.map(NodeName::from),
         last_owner: last_owner.map(NodeName::from),
         unstopped_on: None,
+        lingers_on: None,
         restarts: 0,
         last_transition: Some(Time(1_793_872_798_000)),
         reason: Reason::Autostart,

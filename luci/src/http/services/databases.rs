@@ -143,12 +143,21 @@ async fn settings_page(
     let missing = |_| AppError::NoSuch { what: "service", name: name.bare().to_owned() };
     let (_, database, offer) = edits::find(&known.conf, name).map_err(missing)?;
     let values = match sent {
-        Some(fields) => ["a-clients", "a-mode", "a-settings", "a-access"].map(|name| fields.text(name).to_owned()),
+        Some(fields) => ["a-clients", "a-mode", "a-settings", "a-access", "a-poolers", "a-pooler_user"]
+            .map(|name| fields.text(name).to_owned()),
         None => [
             database.clients.join(", "),
             database.mode.name().to_owned(),
             edits::write_settings(&database.settings),
             edits::write_access(&database.access),
+            Vec::from_iter(database.poolers.iter().map(ToString::to_string)).join(", "),
+            // An empty field keeps different users.
+            database
+                .poolers
+                .first()
+                .map(|it| it.user.clone())
+                .filter(|user| database.poolers.iter().all(|it| it.user == *user))
+                .unwrap_or_default(),
         ],
     };
     let (shell, head) = frame(app, who, &known.cluster, "services").await?;
@@ -175,6 +184,7 @@ async fn settings_form(
 /// The form lists all settings, so those that it lacks are removed.
 fn change_of(fields: &Fields, current: &CurrentConf, name: &ServiceName) -> Result<SettingsChange, AppError> {
     let (_, database, _) = edits::find(model(current)?, name)?;
+    let password = Some(fields.text("a-pooler_password")).filter(|password| !password.is_empty());
     let removed = database.settings.keys().map(|name| (name.clone(), None));
     let kept = edits::read_settings(fields.text("a-settings"))?.into_iter().map(|(name, value)| (name, Some(value)));
     Ok(SettingsChange {
@@ -182,7 +192,8 @@ fn change_of(fields: &Fields, current: &CurrentConf, name: &ServiceName) -> Resu
         mode: fields.optional("a-mode"),
         settings: removed.chain(kept).collect(),
         access: Some(fields.text("a-access").to_owned()),
-        restart: None,
+        poolers: Some(edits::read_poolers(fields.text("a-poolers"), fields.text("a-pooler_user"), password)?),
+        ..SettingsChange::default()
     })
 }
 

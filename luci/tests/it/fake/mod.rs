@@ -500,6 +500,7 @@ impl World {
                 owner: known.and_then(|known| known.owner.clone()),
                 last_owner: known.and_then(|known| known.last.clone()),
                 unstopped_on: None,
+                lingers_on: None,
                 restarts: 0,
                 last_transition: known.map(|known| known.at),
                 reason: known.map_or(Reason::New, |known| known.reason.clone()),

@@ -187,6 +187,32 @@ async fn access_rules_keep_their_order_and_an_invalid_one_is_named() {
 }
 
 #[tokio::test]
+async fn pgbouncers_keep_their_password_as_a_secret_and_a_typo_is_named() {
+    let mut stage = cluster().await;
+    stage.add_database(&[]).await;
+    let form = format!("{DB}/database");
+    let poolers = |text, password| {
+        let login = [("a-pooler_user", "cluster"), ("a-pooler_password", password)];
+        [&[("a-clients", "10.0.0.0/24"), ("a-mode", "sync"), ("a-poolers", text)][..], &login].concat()
+    };
+    let wrong = stage.browser.submit(&form, &form, &poolers("app1:64x2", "")).await;
+    assert!(wrong.status == 422 && wrong.text().contains("HOST:PORT, not: app1:64x2"), "{}", wrong.text());
+    stage.done(&form, &form, &poolers("app1", "canary-pooler")).await;
+    stage.done(&form, &form, &poolers("app1:6432, [fd00::7]:6433", "")).await;
+    let conf = stage.conf("node1");
+    let lines = Vec::from_iter(conf.lines().filter(|line| line.contains("<pooler")));
+    assert!(lines.len() == 2 && lines.iter().all(|line| line.contains("password=\"secret:")), "{conf}");
+    let page = stage.browser.get(&form).await.body;
+    assert!(page.contains("app1:6432, [fd00::7]:6433") && !page.contains("canary-pooler"));
+    let (mut script, db) =
+        (Script::new(&stage.luci, Role::Administrator).await, "/api/v1/clusters/alpha/services/db/database");
+    let shown = script.get(db).await;
+    assert_eq!(shown["poolers"][1], json!({ "host": "fd00::7", "port": 6433, "user": "cluster" }));
+    assert_eq!(script.ask("POST", db, json!({ "base": shown["version"], "poolers": [] })).await.0, 201);
+    assert!(!stage.conf("node1").contains("<pooler"));
+}
+
+#[tokio::test]
 async fn rolling_restart_is_advised_after_an_upgrade_and_needs_current_standbys() {
     let mut stage = cluster().await;
     stage.add_database(&[]).await;

@@ -267,25 +267,32 @@ pub fn new_fields(offer: &Offer, conf: &Conf, value: impl Fn(&str) -> String) ->
 fn offered(offer: &Offer, fields: Vec<Field>) -> Vec<Field> {
     let is_used = |field: &Field| match field.name.as_str() {
         "clients" => !offer.kind.is_like_redis(),
-        "access" => offer.kind == DatabaseKind::Postgresql,
+        "access" | "poolers" | "pooler_user" | "pooler_password" => offer.kind == DatabaseKind::Postgresql,
         _ => true,
     };
     fields.into_iter().filter(is_used).collect()
 }
 
 /// The fields of an existing database.
-pub fn settings_fields(offer: &Offer, [clients, mode, settings, access]: [String; 4]) -> Vec<Field> {
+pub fn settings_fields(offer: &Offer, [clients, mode, settings, access, poolers, user]: [String; 6]) -> Vec<Field> {
     let help =
         "One name = value per line, for all instances. If a setting needs a restart, the instances restart one by one.";
     let settings = field("settings", "Server settings", (help, ""), settings);
     let help = "pg_hba.conf rules for all instances, one per line: type, database, user, address, method. The first \
          matching rule applies, and these rules are checked before the client networks; replication is always \
          allowed.";
+    let poolers_help = "The cluster pauses these during a switchover, so that their clients get no errors. Enter HOST or \
+         HOST:PORT, separated by commas; localhost stands for the PgBouncer of each node.";
+    let password = ("Leave it empty to keep the current password.", "");
+    let password = field("pooler_password", "PgBouncer password", password, String::new());
     let fields = vec![
         clients_field("Clients from these networks can log in with a password.", clients),
         mode_field(offer, mode),
         Field { widget: Widget::Lines, ..settings },
         Field { widget: Widget::Lines, ..field("access", "Access rules", (help, ""), access) },
+        field("poolers", "PgBouncers", (poolers_help, ""), poolers),
+        field("pooler_user", "PgBouncer user", ("A user from PgBouncer's admin_users.", ""), user),
+        Field { widget: Widget::Secret, ..password },
     ];
     offered(offer, fields)
 }

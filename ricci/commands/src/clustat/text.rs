@@ -228,6 +228,9 @@ fn render_services_long(out: &mut String, page: &Page<'_>) {
         if let Some(at) = service.next_attempt {
             line(out, &format!("  Next Attempt    : {}", page.zone.ctime(at)));
         }
+        if let Some(node) = &service.lingers_on {
+            line(out, &format!("  Draining On     : {node}"));
+        }
         let label = if service.copies { "Copy" } else { "Other Node" };
         for node in &service.ready {
             line(out, &format!("  {label:<16}: {} ({})", node.node, node.sentence().text()));

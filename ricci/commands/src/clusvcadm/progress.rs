@@ -112,6 +112,7 @@ mod tests {
             owner: Some(NodeName::from("node1")),
             last_owner: None,
             unstopped_on: None,
+            lingers_on: None,
             restarts: 0,
             last_transition: None,
             reason: Reason::Autostart,

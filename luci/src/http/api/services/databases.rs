@@ -16,6 +16,7 @@ use management::setup::databases::NewDatabase;
 use management::setup::databases::edits::{self, SettingsChange};
 use management::setup::review::Review;
 use model::conf::services::databases::{DatabaseKind, ReplicationMode};
+use model::conf::services::poolers::{self, Pooler};
 use model::ids::{ConfVersion, NodeName, ServiceName};
 use model::sentence;
 use model::sentence::Text;
@@ -124,6 +125,7 @@ struct ConfiguredDatabase {
     clients: Vec<String>,
     /// Lines of pg_hba.conf.
     access: Vec<String>,
+    poolers: Vec<PoolerSpec>,
     /// The nodes that have a copy.
     nodes: Vec<NodeName>,
     /// Only administrators see values that may contain a password.
@@ -153,6 +155,7 @@ async fn show(
         port: database.port,
         clients: database.clients.clone(),
         access: database.access.clone(),
+        poolers: database.poolers.iter().map(PoolerSpec::from).collect(),
         nodes: conf.copy_nodes(own).map(|node| node.name.clone()).collect(),
         settings,
     }))
@@ -174,6 +177,41 @@ struct DatabaseChange {
     /// `null` removes a setting.
     #[serde(default)]
     settings: BTreeMap<String, Option<String>>,
+    /// They replace all PgBouncers.
+    #[serde(default)]
+    poolers: Option<Vec<PoolerSpec>>,
+    /// A duration. An empty text restores the default.
+    #[serde(default)]
+    drain: Option<String>,
+    /// A duration. An empty text restores the default.
+    #[serde(default)]
+    switchover_lag: Option<String>,
+}
+
+/// A PgBouncer that is paused during a switchover.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(inline)]
+struct PoolerSpec {
+    host: String,
+    #[serde(default)]
+    port: Option<u16>,
+    user: String,
+    /// It is never returned. Without it, the present password of the user stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    password: Option<String>,
+}
+
+impl From<&Pooler> for PoolerSpec {
+    fn from(Pooler { host, port, user, .. }: &Pooler) -> Self {
+        Self { host: host.clone(), port: Some(*port), user: user.clone(), password: None }
+    }
+}
+
+impl From<PoolerSpec> for Pooler {
+    fn from(PoolerSpec { host, port, user, password }: PoolerSpec) -> Self {
+        Self { host, port: port.unwrap_or(poolers::PORT), user, password }
+    }
 }
 
 async fn change(
@@ -181,12 +219,15 @@ async fn change(
     who: Principal,
     cluster: Cluster,
     Path((_, service)): Service,
-    Body(DatabaseChange { base, clients, mode, access, settings }): Body<DatabaseChange>,
+    Body(DatabaseChange { base, clients, mode, access, settings, poolers, drain, switchover_lag }): Body<
+        DatabaseChange,
+    >,
 ) -> ApiResult<Response> {
     let name = ServiceName::parse(&service);
     let clients = clients.map(|networks| networks.join(" "));
     let access = access.map(|rules| rules.join("\n"));
-    let change = SettingsChange { clients, mode, settings, access, restart: None };
+    let poolers = poolers.map(|all| all.into_iter().map(Pooler::from).collect());
+    let change = SettingsChange { clients, mode, settings, access, poolers, drain, switchover_lag, restart: None };
     let message = sentence!("database settings of {name} changed", name = name.bare());
     let done = app.edit_conf(&who, &cluster, ConfVersion(base), message, |current| {
         Ok(vec![edits::change(&current.loaded.document, model(current)?, &name, &change)?])

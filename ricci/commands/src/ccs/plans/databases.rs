@@ -6,6 +6,7 @@ use management::setup::databases::{Invalid, backups};
 use management::wire::api::Secret;
 use model::conf::edit::{Edit, apply, apply_all};
 use model::conf::secrets::sealed;
+use model::conf::services::poolers::{self, Pooler};
 use model::conf::types::Conf;
 use model::conf::{Document, load_view};
 use model::ids::{ConfVersion, NodeName, ServiceName};
@@ -21,8 +22,18 @@ use crate::ccs::fault::CcsError;
 use crate::ccs::json;
 use crate::cluster::rgmanager_status;
 
-pub(in crate::ccs) const EDITS: [&str; 7] =
-    ["rmbackup", "setdatabase", "setparameter", "lsaccess", "setaccess", "rmcopy", "rmdatabase"];
+pub(in crate::ccs) const EDITS: [&str; 10] = [
+    "rmbackup",
+    "setdatabase",
+    "setparameter",
+    "lsaccess",
+    "setaccess",
+    "addpooler",
+    "lspoolers",
+    "rmpooler",
+    "rmcopy",
+    "rmdatabase",
+];
 
 impl From<Invalid> for CcsError {
     fn from(Invalid { field, text }: Invalid) -> Self {
@@ -65,8 +76,10 @@ pub(in crate::ccs) fn edit(command: &str, options: &Options) -> Result<String, C
     let name = ServiceName::parse(name);
     let changes = match (command, rest) {
         ("setdatabase", [_, ..]) => {
-            let [clients, mode] = take(command, rest, ["clients", "mode"])?;
-            vec![edits::change(document, conf, &name, &SettingsChange { clients, mode, ..SettingsChange::default() })?]
+            let [clients, mode, drain, switchover_lag] =
+                take(command, rest, ["clients", "mode", "drain", "switchover_lag"])?;
+            let change = SettingsChange { clients, mode, drain, switchover_lag, ..SettingsChange::default() };
+            vec![edits::change(document, conf, &name, &change)?]
         }
         ("setparameter", []) => {
             let settings = &edits::find(conf, &name)?.1.settings;
@@ -94,6 +107,21 @@ pub(in crate::ccs) fn edit(command: &str, options: &Options) -> Result<String, C
                 &SettingsChange { access: Some(rest.join("\n")), ..SettingsChange::default() },
             )?]
         }
+        ("lspoolers", []) => {
+            let all = &edits::find(conf, &name)?.1.poolers;
+            json::extend(
+                "items",
+                all.iter().map(|it| serde_json::json!({"host": it.host, "port": it.port, "user": it.user})),
+            );
+            return Ok(all
+                .iter()
+                .flat_map(|it| [it.to_string(), " user=".into(), it.user.clone(), "\n".into()])
+                .collect());
+        }
+        ("addpooler" | "rmpooler", [_, ..]) => {
+            let poolers = Some(changed_poolers(command, rest, &edits::find(conf, &name)?.1.poolers)?);
+            vec![edits::change(document, conf, &name, &SettingsChange { poolers, ..SettingsChange::default() })?]
+        }
         ("rmcopy", [node]) => {
             edits::remove_copy(document, conf, (&name, node.as_str()), owner(&target, &name).as_ref())?
         }
@@ -109,6 +137,26 @@ pub(in crate::ccs) fn edit(command: &str, options: &Options) -> Result<String, C
         await_settings(&mut target, conf, &name)?;
     }
     Ok(String::new())
+}
+
+/// The PgBouncers after `--addpooler` or `--rmpooler`. Adding a known one changes its login.
+fn changed_poolers(command: &str, words: &[String], present: &[Pooler]) -> Result<Vec<Pooler>, CcsError> {
+    let [host, port, user, password] = take(command, words, ["host", "port", "user", "password"])?;
+    let host = host.ok_or_else(|| CcsError::usage(format!("--{command} needs host=HOST")))?;
+    let port = port.map(|text| text.parse().map_err(|_| CcsError::usage(format!("port={text} is not a port number"))));
+    let port = port.transpose()?;
+    let mut all = present.to_vec();
+    if command == "rmpooler" {
+        all.retain(|it| !it.host.eq_ignore_ascii_case(&host) || port.is_some_and(|port| port != it.port));
+        if all.len() == present.len() {
+            return Err(CcsError::new(format!("the database has no such PgBouncer on {host}; see --lspoolers")));
+        }
+        return Ok(all);
+    }
+    let new = Pooler { host, port: port.unwrap_or(poolers::PORT), user: user.unwrap_or_default(), password };
+    all.retain(|it| !it.has_address_of(&new));
+    all.push(new);
+    Ok(all)
 }
 
 /// Follows the instances until they have the new settings. Those with which they cannot run get their values of

@@ -17,7 +17,7 @@ pub(super) const DATABASES: Topic = Topic {
             )
             .keys(Keys::Only(&[ADDDATABASE, &[ACCEPT]]))
             .examples(&["db type=postgresql address=192.0.2.81/24"]),
-        long_value("setdatabase", "SERVICE", SERVICE, "change the clients or the mode of a database")
+        long_value("setdatabase", "SERVICE", SERVICE, "change the options of a database")
             .then("OPTIONS")
             .keys(Keys::Only(&[SETDATABASE]))
             .examples(&["db mode=strict"]),
@@ -36,6 +36,16 @@ pub(super) const DATABASES: Topic = Topic {
             .then("RULES")
             .about("Each argument has one or more lines of pg_hba.conf. An empty argument removes all rules.")
             .examples(&["db 'host shop shop 192.0.2.0/24 scram-sha-256'"]),
+        long_value("addpooler", "SERVICE", SERVICE, "pause a PgBouncer during switchovers of a database")
+            .then("OPTIONS")
+            .about("Its clients then wait for the new primary instead of getting errors. It needs host and user.")
+            .keys(Keys::Only(&[POOLER_ADDRESS, POOLER_LOGIN]))
+            .examples(&["db host=localhost user=cluster password=secret"]),
+        long_value("lspoolers", "SERVICE", SERVICE, "list the PgBouncers of a database").examples(&["db"]),
+        long_value("rmpooler", "SERVICE", SERVICE, "stop pausing a PgBouncer during switchovers")
+            .then("OPTIONS")
+            .keys(Keys::Only(&[POOLER_ADDRESS]))
+            .examples(&["db host=localhost"]),
         long_value("restartdatabase", "SERVICE", SERVICE, "restart the instances of a database one by one")
             .about("The primary comes last.")
             .examples(&["db"]),
@@ -132,7 +142,19 @@ const ADDDATABASE: &[Key] = &[
     key("replace", "NODE,...", "Other data on these nodes may be renamed."),
 ];
 
+const POOLER_ADDRESS: &[Key] = &[
+    key("host", "HOST", "The machine on which PgBouncer runs. localhost stands for the PgBouncer of each node."),
+    key("port", "PORT", "The port on which it listens. Default: 6432."),
+];
+
+const POOLER_LOGIN: &[Key] = &[
+    key("user", "USER", "A user from PgBouncer's admin_users."),
+    key("password", "PASSWORD", "The password of that user."),
+];
+
 const SETDATABASE: &[Key] = &[
+    key("drain", "TIME", "How long open transactions may take to finish before a switchover. Default: 2s."),
+    key("switchover_lag", "TIME", "How far behind the replica may be when a switchover begins. Default: 1s."),
     key("clients", "NETWORK,...", "They may log in with a password."),
     key("mode", "sync|strict|async", "Commits wait for a replica if there is one, always, or never."),
 ];
