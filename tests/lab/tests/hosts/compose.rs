@@ -11,10 +11,12 @@ mod upgrade;
 
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, ClusterOptions};
+use lab::kept_clients::WAITING_PORT;
 use lab::shop::{ADDRESS, COMPOSE_FILE, DATA, DIRECTORY, Shop};
 use lab::{Endpoint, LabOptions, wait_for};
 
 use crate::advice::{SOON, cause, follow, no_problem, sh};
+use crate::waking::{REPORTED_AFTER, WaitingClient};
 
 const CCS: &str = "HOME=/root ccs -h node1 -p westos";
 const NODE1: &str = "10.77.0.11";
@@ -105,6 +107,27 @@ fn expect_texts(said: &str, texts: &[&str]) -> Result<()> {
 fn wait_no_restart_policy(shop: Shop<'_>, host: usize) -> Result<()> {
     let of = "{{.HostConfig.RestartPolicy.Name}}{{index .Config.Labels \"cluster.managed\"}}";
     shop.shows(host, &format!("echo $(docker inspect -f '{of}' $(docker ps -q))."), "no1 no1.")
+}
+
+/// After a reload, rgmanager has not seen the first connection begin, and the node has no socket for it.
+#[test]
+fn clients_of_a_published_port_are_woken_after_a_power_cut() -> Result<()> {
+    tell(|cluster, shop| {
+        shop.start_by_hand(1)?;
+        extend(shop, &format!("services:\n  web:\n    ports: ['{WAITING_PORT}:8080']"))?;
+        compose(shop, 1, "up -d")?;
+        shop.sh(1, &add_app(""))?;
+        let (lab, old) = (&cluster.lab, shop.owner()?);
+        let before = WaitingClient::connect(lab, Endpoint::Client, ADDRESS)?;
+        shop.sh(old, lab::cluster::RELOAD)?;
+        cluster.wait_owner(old, "shop", old, SOON)?;
+        let mut clients = [before, WaitingClient::connect(lab, Endpoint::Client, ADDRESS)?];
+        std::thread::sleep(REPORTED_AFTER);
+        clients.iter_mut().try_for_each(WaitingClient::ensure_waiting)?;
+        lab.power_off(old)?;
+        cluster.wait_owner(3 - old, "shop", 3 - old, 2 * SOON)?;
+        clients.iter_mut().try_for_each(WaitingClient::wait_ended)
+    })
 }
 
 #[test]
@@ -380,7 +403,7 @@ fn files_as_people_write_them_are_accepted_or_refused_with_the_cause() -> Result
             ),
         )?;
         compose(shop, 1, "--profile live up -d")?;
-        shop.sh(1, &add_app("port=8080"))?;
+        shop.sh(1, &add_app(""))?;
         shop.sh(1, "clusvcadm -r shop -m node2")?;
         shop.wait_page("5$")?;
         shop.shows(2, RUNNING, "running: store-web-1.")

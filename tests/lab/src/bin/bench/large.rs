@@ -138,6 +138,7 @@ fn status() -> ClusterStatus {
         owner: Some(NodeName(node_name(number % NODES + 1))),
         last_owner: None,
         unstopped_on: None,
+        lingers_on: None,
         restarts: 0,
         last_transition: Some(AT),
         reason: Reason::Autostart,
