@@ -13,10 +13,10 @@ use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType, bind, ippro
 use super::lists::Clients;
 use crate::resources::address::segments::{ACK, SYN, Segment};
 
-/// When the segments are sent, in milliseconds, and with which flag. A stateful firewall in front of a client drops an
-/// ACK with a wrong sequence number but passes a SYN, and a stateless one does the opposite. Linux answers one stray
-/// segment in 500 ms, and a router may take some seconds to learn the new hardware address.
-const ROUNDS: [(u64, u8); 5] = [(0, SYN), (250, ACK), (800, SYN), (3_000, ACK), (10_000, SYN)];
+/// When the segments are sent, in milliseconds, and with which flags. Linux's connection tracking in front of a client
+/// passes a SYN with ACK as a late retransmission, whatever its numbers are; other firewalls may pass only an ACK. Linux
+/// answers one stray segment in 500 ms, and a router may take some seconds to learn the new hardware address.
+const ROUNDS: [(u64, u8); 5] = [(0, SYN | ACK), (250, ACK), (800, SYN | ACK), (3_000, ACK), (10_000, SYN | ACK)];
 
 /// Segments for machines that are off wait in this buffer, and must leave room for the others.
 const BUFFER_BYTES: usize = 32 << 20;

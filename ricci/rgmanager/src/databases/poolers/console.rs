@@ -12,12 +12,15 @@ use node::client_checks::postgresql::Login;
 use node::secrets::Secrets;
 use postgres_protocol::escape::escape_identifier;
 use tokio::net::{TcpStream, lookup_host};
+use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::databases::postgresql::session::Session;
 
 /// For a name in PgBouncer's list of databases. One that takes longer is assumed to be ours.
 const LOOKUP_WAIT: Duration = Duration::from_millis(100);
+/// Before a pause, a PgBouncer whose machine takes longer to accept a connection is left out.
+const CONNECT_WAIT: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ConsoleError {
@@ -27,12 +30,26 @@ pub(super) enum ConsoleError {
     Refused(String),
 }
 
+impl ConsoleError {
+    pub(super) fn silent() -> Self {
+        Self::Unreachable("it does not respond".into())
+    }
+}
+
+/// What outlasts a change of the database's phase.
+#[derive(Default)]
+pub(super) struct Logins {
+    salted: SaltedPassword,
+    /// The session for the next resumption.
+    spare: Mutex<Option<Session>>,
+}
+
 /// One PgBouncer, and the database server whose entries in it are meant.
 #[derive(Clone)]
 pub(super) struct Console {
     pub(super) pooler: Pooler,
     pub(super) secrets: Secrets,
-    pub(super) salted: Arc<SaltedPassword>,
+    pub(super) logins: Arc<Logins>,
     /// The floating addresses of the server. Without any, every entry with its port is meant.
     pub(super) addresses: Vec<IpAddr>,
     pub(super) port: u16,
@@ -55,16 +72,23 @@ impl PendingPause {
 }
 
 impl Console {
+    async fn connect(&self) -> Result<TcpStream, ConsoleError> {
+        let stream = TcpStream::connect((self.pooler.host.as_str(), self.pooler.port)).await;
+        stream.map_err(|error| ConsoleError::Unreachable(error.to_string()))
+    }
+
     async fn log_in(&self) -> Result<Session, ConsoleError> {
-        let Pooler { host, port, user, password } = &self.pooler;
-        let stream = TcpStream::connect((host.as_str(), *port)).await;
-        let stream = stream.map_err(|error| ConsoleError::Unreachable(error.to_string()))?;
+        self.log_in_over(self.connect().await?).await
+    }
+
+    async fn log_in_over(&self, stream: TcpStream) -> Result<Session, ConsoleError> {
+        let Pooler { user, password, .. } = &self.pooler;
         let password = match password.as_deref().and_then(referred) {
             Some(name) => Some(self.secrets.read(name).map_err(|error| ConsoleError::Refused(model::chain(&error)))?),
             None => password.clone(),
         };
-        let login =
-            Login { user, database: "pgbouncer", password: password.as_deref(), salted: &self.salted, check: None };
+        let salted = &self.logins.salted;
+        let login = Login { user, database: "pgbouncer", password: password.as_deref(), salted, check: None };
         Session::log_in(stream, login).await.map_err(ConsoleError::Refused)
     }
 
@@ -79,8 +103,7 @@ impl Console {
     }
 
     /// The entries that lead to our server.
-    async fn open(&self) -> Result<(Session, Vec<Entry>), ConsoleError> {
-        let mut session = self.log_in().await?;
+    async fn entries(&self, session: &mut Session) -> Result<Vec<Entry>, ConsoleError> {
         let rows = session.query("SHOW DATABASES").await.map_err(ConsoleError::Refused)?;
         let column = |name| session.column(name).map_err(ConsoleError::Refused);
         let (name, host, port, paused) = (column("name")?, column("host")?, column("port")?, column("paused")?);
@@ -89,20 +112,33 @@ impl Console {
         let ours = rows.iter().zip(are_ours).filter(|(_, is_ours)| *is_ours);
         let entries =
             ours.map(|(row, _)| Entry { name: row.text(name).to_owned(), is_paused: row.text(paused) != "0" });
-        let entries = entries.collect();
-        Ok((session, entries))
+        Ok(entries.collect())
     }
 
     /// Logs in for each entry. Pauses nothing yet.
     pub(super) async fn prepare_pause(&self) -> Result<Vec<PendingPause>, ConsoleError> {
-        let (first, entries) = self.open().await?;
+        let stream = timeout(CONNECT_WAIT, self.connect()).await.map_err(|_| ConsoleError::silent())??;
+        let mut first = self.log_in_over(stream).await?;
+        let entries = self.entries(&mut first).await?;
         let more = join_all(entries.iter().skip(1).map(|_| self.log_in())).await;
         let sessions = std::iter::once(Ok(first)).chain(more);
         entries.into_iter().zip(sessions).map(|(entry, session)| Ok(PendingPause(session?, entry.name))).collect()
     }
 
+    /// A login takes much longer than a resumption, and clients would wait for it.
+    pub(super) async fn prepare_resumption(&self) -> Result<(), ConsoleError> {
+        let session = self.log_in().await?;
+        *self.logins.spare.lock().await = Some(session);
+        Ok(())
+    }
+
     pub(super) async fn resume(&self) -> Result<(), ConsoleError> {
-        let (mut session, entries) = self.open().await?;
+        let spare = self.logins.spare.lock().await.take();
+        let mut session = match spare {
+            Some(session) => session,
+            None => self.log_in().await?,
+        };
+        let entries = self.entries(&mut session).await?;
         for entry in entries.iter().filter(|entry| entry.is_paused) {
             session
                 .query(&format!("RESUME {}", escape_identifier(&entry.name)))

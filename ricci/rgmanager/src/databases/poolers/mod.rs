@@ -31,11 +31,11 @@ use crate::membership::side_group::{self, GroupEvent, GroupSender};
 
 const GROUP: &str = "rgmanager-poolers";
 /// A PgBouncer that takes longer to log in is left out. Clients are served meanwhile.
-const LOGIN_WAIT: Duration = Duration::from_millis(500);
+const LOGIN_WAIT: Duration = Duration::from_secs(3);
 /// For the answer to `PAUSE`, which comes when the open transactions have ended. The drain waits for longer ones.
 const PAUSE_WAIT: Duration = Duration::from_millis(50);
 /// For this node's logins, and then those of the other members with their pauses.
-const MEMBERS_WAIT: Duration = Duration::from_millis(1_500);
+const MEMBERS_WAIT: Duration = Duration::from_secs(7);
 
 /// A database with poolers, as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -248,7 +248,7 @@ impl Worker {
                 Console {
                     pooler: pooler.clone(),
                     secrets: self.secrets.clone(),
-                    salted: earlier.map(|it| Arc::clone(&it.salted)).unwrap_or_default(),
+                    logins: earlier.map(|it| Arc::clone(&it.logins)).unwrap_or_default(),
                     addresses: pooled.addresses.clone(),
                     port: pooled.port,
                 }

@@ -25,7 +25,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(60);
 const CHECK_FAULTY_EVERY: Duration = Duration::from_secs(10);
 
 async fn in_time(work: impl Future<Output = Result<(), ConsoleError>>) -> Result<(), ConsoleError> {
-    timeout(ANSWER_WAIT, work).await.unwrap_or_else(|_| Err(ConsoleError::Unreachable("it does not respond".into())))
+    timeout(ANSWER_WAIT, work).await.unwrap_or_else(|_| Err(ConsoleError::silent()))
 }
 
 /// `is_own`: this node is responsible, and tries until it succeeds.
@@ -69,7 +69,8 @@ async fn fault(database: &PooledDatabase, console: &Console, clock: Clock) -> Op
 
 pub(super) async fn run(database: PooledDatabase, consoles: Vec<Console>, clock: Clock, report: impl Fn(Vec<Alarm>)) {
     if database.phase == Phase::Down {
-        sleep(Duration::from_millis(database.drain_ms) + PRIMARY_WAIT).await;
+        let logins = Vec::from_iter(consoles.iter().map(|console| in_time(console.prepare_resumption())));
+        tokio::join!(join_all(logins), sleep(Duration::from_millis(database.drain_ms) + PRIMARY_WAIT));
     }
     let is_elsewhere = matches!(database.phase, Phase::Serving { is_here: false, .. });
     let is_own = |console: &Console| !is_elsewhere || console.pooler.is_on_each_node();
