@@ -39,32 +39,25 @@ pub(in crate::conf::check) fn check_changes(old: &Conf, new: &LoadedConf) -> Vec
     let mut findings = Vec::new();
     for (element, name) in service_elements(&new.document) {
         let Some(service) = conf.service(&name).filter(overlaps) else { continue };
-        match (
-            old.service_by_instance(service.instance()).filter(|it| it.overlap == service.overlap),
-            obstacle(service),
-        ) {
-            (Some(earlier), _) => findings.extend(added_server(earlier, service, new)),
-            (None, Some(why)) => {
-                let text = sentence!("{name} cannot run on two nodes at once: {why}", name = name.bare(), why);
-                let place = new.document.attribute_place(element, OVERLAP);
-                findings.push(Finding::new(
-                    "overlap-impossible",
-                    Severity::Error,
-                    place,
-                    text,
-                    sentence!("set overlap to no"),
-                ));
-            }
-            (None, None) => {}
+        let earlier = old.service_by_instance(service.instance());
+        if let Some(earlier) = earlier.filter(|it| it.overlap == service.overlap) {
+            findings.extend(added_server(earlier, service, new));
+        } else if let Some(why) = obstacle(service) {
+            let text = sentence!("{name} cannot run on two nodes at once: {why}", name = name.bare(), why);
+            let place = new.document.attribute_place(element, OVERLAP);
+            // A restored or copied service brings the attribute along.
+            let severity = if earlier.is_some() { Severity::Error } else { Severity::Warning };
+            findings.push(Finding::new("overlap-impossible", severity, place, text, sentence!("set overlap to no")));
         }
     }
     findings
 }
 
 fn added_server(earlier: &Service, service: &Service, new: &LoadedConf) -> Option<Finding> {
-    let (before, now) = (overlapping(earlier), overlapping(service));
-    let (before, mut added) = (start_order(&before), start_order(&now));
-    if before.is_empty() || added.len() <= before.len() {
+    let count_before = start_order(&overlapping(earlier)).len();
+    let now = overlapping(service);
+    let mut added = start_order(&now);
+    if count_before == 0 || added.len() <= count_before {
         return None;
     }
     added.retain(|resource| start_order(earlier).iter().all(|known| known.name != resource.name));
