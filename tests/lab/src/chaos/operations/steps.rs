@@ -15,7 +15,8 @@ use crate::{BmcMode, Endpoint, HostState, Lab, Nic, host_name};
 const HAS_ADDRESS: &str = "has_address";
 const ADD_CLUSTER: &str = r#"log_in; api POST import-cluster "$(login_of node1)"
     for it in ${nodes//,/ }; do test $it = node1 || api POST clusters/lab/nodes/$it/pair "$(login_of $it)"; done"#;
-const ADD_WEB: &str = "ccs --addfromtemplate web template=nginx address=$address/24 $web_options";
+/// The audits expect nginx on one node at a time.
+const ADD_WEB: &str = "ccs --addfromtemplate web template=nginx address=$address/24 overlap=no $web_options";
 /// The typo of `mistype-nginx` must stay on its node.
 const SYNC_FILES: &str = "ccs --syncfiles web paths=proposed except=new.conf from=$node";
 const EDIT_NGINX: &str = "echo \"add_header X-Edit $number;\" >/etc/nginx/conf.d/edit.conf";
