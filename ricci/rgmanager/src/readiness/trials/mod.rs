@@ -150,8 +150,8 @@ impl Trial {
                 passwords: None,
                 checks: Vec::new(),
             };
-            // Copies already run on the standbys.
-            if replicated::part(resource).is_none() && !resource.isolation.always_ready {
+            // Copies already run on the standbys. So does a spare server, but it may not have read its present files.
+            if replicated::part(resource).is_none() && !self.service.copies {
                 Box::pin(step.resource(resource)).await;
             }
             let has_inputs = step.inputs != inputs::Inputs::default();
