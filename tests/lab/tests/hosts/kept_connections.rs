@@ -101,11 +101,8 @@ fn boot_shop() -> Result<DatabaseCluster> {
         install_pgbouncer(&db.cluster.lab, host)?;
         ccs(&db, 1, &format!("--addpooler db {}", PgBouncer::ccs_options(&host_name(host))))?;
     }
-    let units = format!("units={SHOP_UNIT},{APPLICATION_UNIT}");
-    ccs(&db, 1, &format!("--addfromtemplate web template=nginx address={SHOP_ADDRESS}/24 {units}"))?;
-    for unit in 0..3 {
-        ccs(&db, 1, &format!("--expset 'rm:service[1]:systemd[{unit}]' __overlap=always"))?;
-    }
+    let options = format!("address={SHOP_ADDRESS}/24 units={SHOP_UNIT},{APPLICATION_UNIT} overlap=always");
+    ccs(&db, 1, &format!("--addfromtemplate web template=nginx {options}"))?;
     // The websocket stays on the old node for this time in every move.
     ccs(&db, 1, "--setservice web drain=5s")?;
     db.cluster.wait_ready(1, "web", db.limit)?;
