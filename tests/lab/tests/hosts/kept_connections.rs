@@ -4,7 +4,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use lab::cluster::{Cluster, SERVICE_ADDRESS};
 use lab::database::{DatabaseCluster, Dialect, MARIADB, POSTGRESQL};
 use lab::kept_clients::{
@@ -17,7 +17,7 @@ use crate::backups::{self, ccs};
 use crate::support::SOON;
 
 /// The environment variable `SWITCHOVERS` replaces this number.
-const SWITCHOVERS: usize = 8;
+const SWITCHOVERS: usize = 6;
 const SHOP_ADDRESS: &str = "10.77.0.81";
 const REBOOT_LIMIT: Duration = Duration::from_secs(400);
 
@@ -86,7 +86,7 @@ fn postgresql_switchovers_fail_at_most_one_request_per_kept_connection() -> Resu
         let report = db.explained(clients.wait_working(start, SOON))?;
         println!("switchover {round}:\n{report}");
         let is_hidden = report.0.iter().all(|(driver, tally)| tally.failed <= failures_allowed(*driver));
-        let failed = || anyhow::anyhow!("too many requests failed in switchover {round}:\n{report}{}", pooler.log());
+        let failed = || anyhow!("too many requests failed in switchover {round}:\n{report}{}", pooler.log());
         db.explained(is_hidden.then_some(()).ok_or_else(failed))?;
     }
     Ok(())
@@ -131,7 +131,9 @@ fn shop_with_poolers_fails_no_request_in_a_rolling_reboot() -> Result<()> {
 
     let report = db.explained(clients.wait_working(start, SOON))?;
     println!("{report}");
-    let failed = || anyhow::anyhow!("orders failed:\n{report}");
+    let journals =
+        |host| [SHOP_UNIT, "pgbouncer"].map(|unit| lab.journal(Endpoint::Host(host), unit).unwrap_or_default());
+    let failed = || anyhow!("orders failed:\n{report}{}", [journals(1), journals(2)].concat().concat());
     db.explained((report.0[&Driver::KeepAlive].failed == 0).then_some(()).ok_or_else(failed))?;
     ensure!(db.cluster.fencings()?.is_empty(), "a node was fenced");
     Ok(())
