@@ -18,6 +18,8 @@ const RTM_GETLINK: u16 = 18;
 pub const RTM_NEWADDR: u16 = 20;
 pub const RTM_DELADDR: u16 = 21;
 const RTM_GETADDR: u16 = 22;
+const RTM_NEWROUTE: u16 = 24;
+const RTM_DELROUTE: u16 = 25;
 pub const RTM_GETROUTE: u16 = 26;
 const NLMSG_ERROR: u16 = 2;
 const NLMSG_DONE: u16 = 3;
@@ -226,6 +228,21 @@ pub fn add(address: &OwnAddress, broadcast: Option<IpAddr>) -> io::Result<()> {
 /// Removes an address from this node.
 pub fn remove(address: &OwnAddress) -> io::Result<()> {
     ask(None, (RTM_DELADDR, CHANGE), &address.message(), |_| {})
+}
+
+/// Makes the connections from this node to one of its IPv6 addresses look their route up again. They keep the route to
+/// the previous owner when an address is added without a search for duplicates, until the main table changes above it.
+pub fn renew_routes_to(own: &OwnAddress) -> io::Result<()> {
+    const RT_TABLE_MAIN: u8 = 254;
+    const RTPROT_STATIC: u8 = 4;
+    const RTN_UNICAST: u8 = 1;
+    const RTA_DST: u16 = 1;
+    const RTA_OIF: u16 = 4;
+    let mut body = vec![AF_INET6, 128, 0, 0, RT_TABLE_MAIN, RTPROT_STATIC, 0, RTN_UNICAST, 0, 0, 0, 0];
+    body.extend(attribute(RTA_DST, own.address));
+    body.extend([&8_u16.to_ne_bytes()[..], &RTA_OIF.to_ne_bytes(), &own.index.to_ne_bytes()].concat());
+    ask(None, (RTM_NEWROUTE, CREATE), &body, |_| {})?;
+    ask(None, (RTM_DELROUTE, CHANGE), &body, |_| {})
 }
 
 /// An attribute whose value is an address.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use machine::atomic_files::off_loop;
+use machine::netlink;
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType, bind, ipproto, sendto, socket_with, sockopt};
 
 use super::lists::Clients;
@@ -38,8 +39,12 @@ fn send(address: IpAddr, clients: &Clients, flags: u8) -> io::Result<()> {
     let socket =
         socket_with(family, SocketType::RAW, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, Some(ipproto::TCP))?;
     // With `ip_nonlocal_bind`, a bind would succeed without the address.
-    if machine::netlink::addresses()?.iter().all(|own| own.address != address) {
-        return Err(io::ErrorKind::AddrNotAvailable.into());
+    let own = netlink::addresses()?.into_iter().find(|own| own.address == address);
+    let own = own.ok_or(io::ErrorKind::AddrNotAvailable)?;
+    if address.is_ipv6()
+        && let Err(error) = netlink::renew_routes_to(&own)
+    {
+        tracing::debug!("cannot renew the routes to {address}: {error}");
     }
     bind(&socket, &SocketAddr::new(address, 0))?;
     // Without the privilege, the default size stays.
