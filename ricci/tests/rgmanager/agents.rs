@@ -106,6 +106,7 @@ fn spec(operation: Operation) -> RunSpec {
         hands_over: false,
         lingering_ms: None,
         forwarding: None,
+        served_addresses: Vec::new(),
         allows_leftovers: false,
         action: None,
         variables: Vec::new(),

@@ -211,6 +211,8 @@ impl AgentsState {
             return RunResult { is_address_taken: true, ..spec.refused(OCF_ERR_GENERIC, output) };
         }
         address::stop_marks::before_run(&spec);
+        // These tasks end with the run.
+        let _closing = JoinSet::from_iter(spec.served_addresses.iter().copied().map(disconnect::during_slow_stop));
         if self.places.sets_addresses {
             let begun = Instant::now();
             if Box::pin(lingering::begin(&spec)).await || (spec.hands_over && Box::pin(address::hand_over(&spec)).await)

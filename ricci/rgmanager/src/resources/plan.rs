@@ -55,6 +55,7 @@ pub(crate) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
         hands_over: run.hands_over,
         lingering_ms: run.lingering_ms,
         forwarding: None,
+        served_addresses: Vec::new(),
         allows_leftovers: false,
         action: None,
         variables: if mapping::uses_crm_tools(resource) { crm_tools::variables() } else { Vec::new() },

@@ -88,6 +88,8 @@ pub struct RunSpec {
     pub lingering_ms: Option<u64>,
     /// For the start of an address: the node that finishes its older connections.
     pub forwarding: Option<Forwarding>,
+    /// For the stop of a web server with its whole service: the addresses whose connections it may wait for.
+    pub served_addresses: Vec<IpAddr>,
     /// For a server: its processes may outlive its stop.
     pub allows_leftovers: bool,
     /// For a VM: the possible paths of its definition.

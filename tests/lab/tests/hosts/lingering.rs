@@ -120,6 +120,24 @@ fn download_and_websocket_continue_on_the_old_node_until_the_time_is_up() -> Res
 }
 
 #[test]
+fn apache_without_overlap_does_not_wait_for_a_websocket() -> Result<()> {
+    let hosts = LabOptions::hosts(2).with_application()?;
+    let cluster = Cluster::boot_named(ClusterOptions { token_ms: 10_000, ..ClusterOptions::web(2) }, |_| hosts)?;
+    let (lab, old) = (&cluster.lab, cluster.formed()?);
+    for host in 1..=2 {
+        lab.sh_ok(Endpoint::Host(host), &format!("systemctl start {APPLICATION_UNIT}"))?;
+    }
+    let mut clients = KeptClients::start(lab, &Client::of_web(SERVICE_ADDRESS))?;
+    let start = SystemTime::now();
+    lab.sh_ok(Endpoint::Host(old), "clusvcadm -r web")?;
+    println!("{}", clients.wait_working(start, SOON)?);
+    // The agent would end its wait with a signal.
+    let log = cluster.log(old);
+    ensure!(log.contains("requests are still in progress") && !log.contains("Killing apache"), "{log}");
+    Ok(())
+}
+
+#[test]
 fn clients_on_the_nodes_keep_their_connections_and_the_old_node_stops_when_they_close() -> Result<()> {
     let cluster = boot("10m")?;
     let lab = &cluster.lab;

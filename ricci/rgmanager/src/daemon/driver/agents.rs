@@ -93,6 +93,7 @@ impl Driver {
                 }
                 spec.allows_leftovers = self.servers.with_leftovers.contains(&run.service);
                 self.add_forwarding(&mut spec);
+                self.add_served_addresses(&mut spec);
                 self.agents.runs.start(spec);
             });
         }

@@ -1,4 +1,4 @@
-//! How the driver lets open connections finish on the old node after a planned move.
+//! How the driver lets open connections finish on the old node in a planned move.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -8,26 +8,25 @@ use std::time::Duration;
 use engine::{Event, Operation};
 use futures_util::future::join_all;
 use machine::systemd::systemctl;
-use model::agents::servers::units_of;
+use model::agents::servers::{is_web_server, units_of};
+use model::conf::services::addresses::addresses_of;
 use model::conf::services::overlap::lingering_ms;
 use model::conf::types::Service;
 use model::ids::ServiceName;
+use model::rhel6_text::ServiceState;
 use tokio::task::AbortHandle;
 
 use super::{BackgroundResult, Driver};
 use crate::resources::address::{lingering, probe};
-use crate::resources::run::{Forwarding, RunSpec};
-
-/// After a reload, the old processes of these servers finish their responses and websockets, and close each keep-alive
-/// connection between two requests. Other servers would drop their connections, or keep all of them.
-const GRACEFUL_SERVERS: [&str; 4] = ["nginx", "apache2", "httpd", "haproxy"];
+use crate::resources::run::{Forwarding, RunSpec, Runner};
 
 /// The tasks that wait for connections, by the instance of their service.
 pub(super) type LingeringTasks = BTreeMap<ServiceName, AbortHandle>;
 
+/// After a reload, the old processes of a web server finish their responses and websockets, and close each keep-alive
+/// connection between two requests. Other servers would drop their connections, or keep all of them.
 async fn ask_to_finish(systemctl: &Path, units: Vec<String>) {
-    let is_graceful = |unit: &&String| unit.split(['.', '@']).next().is_some_and(|it| GRACEFUL_SERVERS.contains(&it));
-    for unit in units.iter().filter(is_graceful) {
+    for unit in units.iter().filter(|unit| is_web_server(unit)) {
         // systemd refuses this during a shutdown. The connections are then closed at the limit.
         if !systemctl::succeeds_at(systemctl, &["reload", "--no-block", "--job-mode=fail", "--", unit]).await {
             tracing::debug!("cannot ask {unit} to finish its connections");
@@ -54,6 +53,23 @@ impl Driver {
         self.lingering.remove(instance).inspect(AbortHandle::abort);
         for address in addresses {
             self.tasks.spawn(Box::pin(lingering::end(address)));
+        }
+    }
+
+    /// Completes the stop of a web server that still has the addresses of its service.
+    pub(super) fn add_served_addresses(&self, spec: &mut RunSpec) {
+        let is_web = match &spec.runner {
+            Runner::Systemd { unit } => is_web_server(unit),
+            Runner::Ocf { kind, .. } => kind == "apache" || is_web_server(kind),
+            Runner::Script { path } => path.file_name().is_some_and(|name| is_web_server(&name.to_string_lossy())),
+            Runner::Grouping => false,
+        };
+        let record = self.engine.replicated().and_then(|state| state.services.get(&spec.service));
+        let is_stopping =
+            record.is_some_and(|it| it.state == ServiceState::Stopping && it.copies.lingers_on().is_none());
+        if is_web && is_stopping && spec.operation == Operation::Stop && self.options.places.sets_addresses {
+            let service = self.conf.model.as_ref().and_then(|conf| conf.service(&spec.service));
+            spec.served_addresses = service.map(addresses_of).unwrap_or_default();
         }
     }
 

@@ -3,13 +3,23 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use machine::atomic_files::off_loop;
 use machine::netlink;
 
 use super::connections::{self, Connection};
-use super::{HOLD_LIMIT, firewall, probe, remove};
+use super::{HOLD_LIMIT, finish_answers, firewall, probe, remove};
 use crate::resources::run::RunSpec;
+
+/// How long a web server that stops may wait for its connections, before their responses get a last second.
+const GRACEFUL_STOP_LIMIT: Duration = Duration::from_secs(2);
+
+/// A web server that stops gracefully refuses all new clients while it waits for a download or a websocket.
+pub(crate) async fn during_slow_stop(address: IpAddr) {
+    tokio::time::sleep(GRACEFUL_STOP_LIMIT).await;
+    finish_answers(address).await;
+}
 
 /// Resets the open connections while their clients can still be notified. Those that connect again at once wait for the
 /// next owner.

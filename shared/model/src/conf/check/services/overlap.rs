@@ -191,7 +191,7 @@ mod tests {
             "<cluster name='c' config_version='1'><clusternodes><clusternode name='a' nodeid='1'/></clusternodes>\
              <rm><service name='web' {attributes}>{inside}</service></rm></cluster>"
         );
-        let findings = crate::conf::load(&text).findings;
+        let findings = load(&text).findings;
         findings.into_iter().filter(|it| it.rule == "always-ignored").map(|it| it.text.into()).collect()
     }
 
