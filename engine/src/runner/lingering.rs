@@ -1,7 +1,6 @@
 //! How this node finishes its connections after a planned move (`state::copies::Lingering`). The stop of the service
 //! pauses after the addresses, until the connections have ended, the time is up, or the state ends the wait.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::conf::services::addresses::addresses_of;
@@ -12,31 +11,11 @@ use model::rhel6_text::ServiceState;
 use crate::event::Action;
 use crate::runner::Runner;
 use crate::runner::assignment::{AssignmentContext, LocalQuorum, LocalReport};
-use crate::runner::sequence::{Agents, Sequence};
+use crate::runner::sequence::{Agents, LingeringStep, LocalLingering, Sequence};
 use crate::runner::service::{LocalService, ServiceActivity};
 
 /// After the limit, the driver has this long to close the last connections between two requests.
 const CLOSING_MS: u64 = 2_000;
-
-/// The pause in a stop.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct LocalLingering {
-    pub(crate) limit_ms: u64,
-    addresses: Vec<IpAddr>,
-    /// The number of resources that stop after the pause.
-    resources_left: usize,
-    /// From when the addresses have stopped.
-    until: Option<Time>,
-    step: LingeringStep,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum LingeringStep {
-    /// The servers still take the connections that reach this node.
-    AwaitingOwner,
-    Finishing,
-    Finished,
-}
 
 impl Sequence {
     /// Whether the stop has reached its pause.
@@ -75,7 +54,8 @@ impl LocalService {
             && ask.record.is_some_and(|record| record.state == ServiceState::Started)
         {
             lingering.step = LingeringStep::Finishing;
-            let (servers, addresses) = (Arc::clone(&self.local.service), lingering.addresses.clone());
+            let servers = Arc::clone(&self.local.service);
+            let addresses = lingering.addresses.clone();
             agents.actions.push(Action::FinishConnections { servers, addresses, limit_ms: until.since_ms(now) });
         }
     }

@@ -2,6 +2,7 @@
 //! failures so far. The runner creates operations, runs their agents and passes on the results.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::IpAddr;
 
 use model::conf::changes::renames::{self, Renames};
 use model::conf::services::start_order;
@@ -11,7 +12,6 @@ use model::status::{Failure, ResourceState, ResourceStatus};
 
 use crate::event::{Action, Operation, Run, RunId};
 use crate::runner::checks::Check;
-use crate::runner::lingering::LocalLingering;
 use crate::runner::subtree::{non_critical_part, subtree_of, without_children};
 use crate::runner::uses::ResourceUses;
 
@@ -42,6 +42,26 @@ pub(crate) struct Sequence {
     pub(crate) asks_failed: bool,
     /// Why the next resource did not stop, while its status check runs.
     pub(crate) doubt: Option<Failure>,
+}
+
+/// The pause in a stop (`runner::lingering`).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LocalLingering {
+    pub(crate) limit_ms: u64,
+    pub(crate) addresses: Vec<IpAddr>,
+    /// The number of resources that stop after the pause.
+    pub(crate) resources_left: usize,
+    /// From when the addresses have stopped.
+    pub(crate) until: Option<Time>,
+    pub(crate) step: LingeringStep,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LingeringStep {
+    /// The servers still take the connections that reach this node.
+    AwaitingOwner,
+    Finishing,
+    Finished,
 }
 
 impl Sequence {

@@ -7,6 +7,7 @@ use model::conf::services::overlap::has_overlap;
 use model::ids::NodeId;
 use model::rhel6_text::{ResultCode, shell_word};
 use model::sentence;
+use model::sentence::Sentence;
 use model::status::{FactKind, FactSeverity, Failure, Reason};
 
 use crate::fold::step::Step;
@@ -52,8 +53,12 @@ impl ServiceRecord {
             ),
             None => sentence!("{name} was left running where it is, because no replica can take over now", name),
         };
+        self.leave_running(step, FactKind::DatabaseChanged, text);
+    }
+
+    fn leave_running(&mut self, step: &mut Step<'_>, kind: FactKind, text: Sentence) {
         self.end_order(step.folded, ResultCode::OriginalOwner, self.owner.map(|it| step.name_of(it)), text.text());
-        step.fact(FactSeverity::Warning, FactKind::DatabaseChanged, text, None);
+        step.fact(FactSeverity::Warning, kind, text, None);
     }
 
     /// Applies the next node's report. Reports from other nodes are stale: those nodes no longer hold the service.
@@ -63,6 +68,17 @@ impl ServiceRecord {
             ReportOutcome::Started => preparation.step = PreparationStep::Started,
             ReportOutcome::StartFailed { failure } => {
                 preparation.step = PreparationStep::Failed;
+                // Servers that only `__overlap` marks may start once the rest of their service is there.
+                let needs_nothing_else = step.conf.service(step.service).is_some_and(|it| it.overlap.is_some());
+                if needs_nothing_else && self.is_asked_to_relocate() {
+                    let text = sentence!(
+                        "{name} was left running where it is, because it did not start on {node}: {failure}",
+                        name = step.service.bare(),
+                        node = step.name_of(from),
+                        failure = failure.sentence()
+                    );
+                    return self.leave_running(step, FactKind::ResourceFailed, text);
+                }
                 let text = sentence!(
                     "{service}: {failure}; the service could not be prepared on the new node in advance, but \
                          will move there anyway",

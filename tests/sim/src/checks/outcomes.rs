@@ -2,7 +2,9 @@
 //!
 //! As in RHEL 6, a service may start on another node than the requested one, but only if that node could not run it.
 
-use engine::{Action, Decision, Engine, Event, Message, ReplicatedState, ReportOutcome, ServiceRecord};
+use engine::{
+    Action, Decision, Engine, Event, Message, PreparationStep, ReplicatedState, ReportOutcome, ServiceRecord,
+};
 use model::ids::{NodeId, RequestId, ServiceName, Time};
 use model::placement::why::NodeEligibility;
 use model::rhel6_text::{ResultCode, ServiceState};
@@ -15,6 +17,9 @@ use crate::world::operator;
 /// A node that only reloads its daemon is no reason for a fallback within this time.
 const RELOAD_MS: u64 = 10_000;
 
+/// A switchover is refused only after its replica has had this time to catch up.
+const CATCH_UP_MS: u64 = 40_000;
+
 /// The request whose stopped parts have all started, according to this event.
 pub(crate) fn convalesced(event: &Event) -> Option<RequestId> {
     let Event::Delivered { message, .. } = event else { return None };
@@ -23,6 +28,11 @@ pub(crate) fn convalesced(event: &Event) -> Option<RequestId> {
         ReportOutcome::Convalesced { request, stopped } if stopped.is_empty() => Some(request.clone()),
         _ => None,
     }
+}
+
+fn has_failed_on_next_node(engine: &Engine, command: &Command) -> bool {
+    let record = engine.replicated().and_then(|state| state.services.get(command.service()?));
+    record.and_then(|it| it.copies.next).is_some_and(|it| it.step == PreparationStep::Failed)
 }
 
 impl Sim {
@@ -35,12 +45,14 @@ impl Sim {
             _ => None,
         });
         for (index, decision) in decisions.enumerate() {
-            let Decision::Start { service, .. } = decision else { continue };
+            let (Decision::Start { service, .. } | Decision::Decline { service, .. }) = decision else { continue };
             let order = engine.replicated().and_then(|state| state.services.get(service)?.order.as_ref());
             let Some((order, asked)) = order.and_then(|it| Some((it, self.asked.get_mut(&it.request.id)?))) else {
                 continue;
             };
             asked.was_attempted = true;
+            asked.may_fall_back |=
+                matches!(decision, Decision::Decline { .. }) && now >= order.since.plus_ms(CATCH_UP_MS);
             let node = wanted_node(engine, asked, order.owner_before);
             asked.may_fall_back |= node.and_then(|node| could_run(engine, now, service, node, index > 0)) != Some(true);
         }
@@ -67,6 +79,7 @@ impl Sim {
                 }
                 (ResultCode::Success, command) => cluster_goal(engine, command, actions),
                 (ResultCode::OriginalOwner, Command::Migrate { .. }) => None,
+                (ResultCode::OriginalOwner, command) if has_failed_on_next_node(engine, command) => Some(true),
                 (ResultCode::OriginalOwner, _) => Some(asked.was_attempted && asked.may_fall_back),
                 _ => None,
             };
