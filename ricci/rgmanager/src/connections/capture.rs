@@ -37,7 +37,8 @@ const RETURN: u16 = 0x06;
 fn filter(is_ipv4: bool, addresses: &[IpAddr]) -> Vec<FilterInstruction> {
     let (protocol_at, address_at, header) =
         if is_ipv4 { (9, 16, (INDEX_IPV4_HEADER, 0, 0, 0)) } else { (6, 36, (INDEX_CONSTANT, 0, 0, 40)) };
-    let (accept, reject) = ((RETURN, 0, 0, HEADERS_MAX), (RETURN, 0, 0, 0));
+    let accept = (RETURN, 0, 0, HEADERS_MAX);
+    let reject = (RETURN, 0, 0, 0);
     let mut program = vec![
         (LOAD_BYTE, 0, 0, protocol_at),
         (IF_EQUAL, 0, 3, TCP.into()),

@@ -155,7 +155,8 @@ impl Lists {
                 reports.push(Report::Begun { address, hardware: list.hardware });
             }
             let reported = list.reported.get_or_insert_default();
-            let (mut opened, mut closed) = (Vec::new(), Vec::new());
+            let mut opened = Vec::new();
+            let mut closed = Vec::new();
             while opened.len() + closed.len() < share
                 && let Some(client) = list.touched.pop_first()
             {

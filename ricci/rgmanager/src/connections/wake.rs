@@ -24,7 +24,8 @@ const BUFFER_BYTES: usize = 32 << 20;
 
 /// Ends early when the node no longer has the address.
 pub(super) async fn run(address: IpAddr, clients: Clients) {
-    let (begun, clients) = (Instant::now(), Arc::new(clients));
+    let begun = Instant::now();
+    let clients = Arc::new(clients);
     for (at_ms, flags) in ROUNDS {
         tokio::time::sleep_until((begun + Duration::from_millis(at_ms)).into()).await;
         let clients = Arc::clone(&clients);

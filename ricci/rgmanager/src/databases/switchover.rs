@@ -92,7 +92,8 @@ async fn end_sessions(server: &mut impl Server, ctx: &Context, addresses: &[IpAd
     let begun = Instant::now();
     let mut awaited: Option<BTreeSet<u16>> = None;
     loop {
-        let (all, port) = (addresses.to_vec(), ctx.job.database.port);
+        let all = addresses.to_vec();
+        let port = ctx.job.database.port;
         let sockets = off_loop(move || {
             let sockets = all.into_iter().flat_map(|address| connections::list(address).unwrap_or_default());
             let active = sockets.filter(|it| it.local_port() == port && it.is_active_within(LOGIN_PAUSE_MS));

@@ -141,3 +141,48 @@ fn no_pgbouncer_stays_paused_after_a_kill_or_a_power_cut_in_a_switchover() -> Re
     }
     db.verify(writer).map(drop)
 }
+
+#[test]
+fn pgbouncer_is_resumed_with_an_unused_wildcard_entry_after_its_removal_and_after_a_stop() -> Result<()> {
+    let hosts = lab::LabOptions::hosts(2).with_archives(&["pgbouncer"])?;
+    let db = backups::boot(2, |_| hosts)?;
+    let login = format!("host=localhost port=6432 user={USER} password={PASSWORD}");
+    let wait_answers = || {
+        (1..=2).try_for_each(|host| {
+            wait_output(&db, host, &format!("timeout 5 psql -XAt '{login}' -c 'select 6 * 7'"), "42")
+        })
+    };
+    for host in 1..=2 {
+        install_pgbouncer(&db.cluster.lab, host)?;
+        db.sh(
+            host,
+            &format!("sed -i 's/^{USER} = /* = /' /etc/pgbouncer/pgbouncer.ini && systemctl restart pgbouncer"),
+        )?;
+    }
+    ccs(&db, 1, &format!("--addpooler db {}", PgBouncer::ccs_options("localhost")))?;
+    wait_output(&db, 2, "grep '<pooler' /etc/cluster/cluster.conf", "password=\"secret:")?;
+    ccs(&db, 1, "--setdatabase db drain=5s")?;
+
+    for removes in [false, true] {
+        let primary = db.healthy()?;
+        wait_answers()?;
+        // The pause lasts long enough for PgBouncer to put the unused entry aside.
+        let _blocker = block_drain(&db, primary)?;
+        let mut request = db.begin(primary, "clusvcadm -r db")?;
+        wait_output(&db, primary, "nft list tables", "rgmanager")?;
+        if removes {
+            ccs(&db, 1, "--rmpooler db host=localhost")?;
+        }
+        ensure!(request.wait(db.limit)?.success(), "the primary did not move");
+        // A client would bring the entry back, and the last resumption must do without that.
+        for host in 1..=2 {
+            let count = "journalctl -u rgmanager | grep -c 'resumed app in'";
+            wait_output(&db, host, count, if removes { "2" } else { "1" })?;
+        }
+    }
+    ccs(&db, 1, &format!("--addpooler db {}", PgBouncer::ccs_options("localhost")))?;
+    let primary = db.healthy()?;
+    wait_answers()?;
+    db.sh(primary, "systemctl stop rgmanager")?;
+    wait_answers()
+}

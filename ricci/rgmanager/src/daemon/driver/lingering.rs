@@ -38,7 +38,8 @@ impl Driver {
     pub(super) fn finish_connections(&mut self, servers: &Service, addresses: Vec<IpAddr>, limit_ms: u64) {
         let instance = servers.instance().clone();
         let finished = BackgroundResult::Event(Box::new(Event::ConnectionsFinished { instance: instance.clone() }));
-        let (done, systemctl) = (self.beside.clone(), self.options.places.systemctl.clone());
+        let done = self.beside.clone();
+        let systemctl = self.options.places.systemctl.clone();
         let units = Vec::from_iter(units_of(servers));
         let limit = Duration::from_millis(limit_ms);
         let task = self.tasks.spawn(async move {

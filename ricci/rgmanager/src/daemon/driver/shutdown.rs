@@ -81,6 +81,7 @@ impl Driver {
             // The thread completes it by dropping the sender.
             let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, report).await;
         }
+        Box::pin(self.poolers.before_exit()).await;
         for leaver in self.shutdown.waiters.drain(..) {
             // The client may have disconnected.
             let _ = leaver.send(());

@@ -1,7 +1,9 @@
 //! The admin console of a PgBouncer (https://www.pgbouncer.org/usage.html).
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -40,6 +42,10 @@ impl ConsoleError {
 #[derive(Default)]
 pub(super) struct Logins {
     salted: SaltedPassword,
+    /// The sessions for the next pause, with the names of their entries.
+    pauses: Mutex<Vec<(Session, String)>>,
+    /// This node has paused the PgBouncer, and has not resumed it since.
+    has_paused: AtomicBool,
     /// The session for the next resumption.
     spare: Mutex<Option<Session>>,
 }
@@ -56,22 +62,22 @@ pub(super) struct Console {
 }
 
 /// An entry in the section `[databases]`.
-pub(super) struct Entry {
+struct Entry {
     name: String,
     is_paused: bool,
 }
 
-/// A session that is about to pause one entry. PgBouncer answers `PAUSE` only when the pause is complete.
-pub(super) struct PendingPause(Session, String);
-
-impl PendingPause {
-    /// The entry takes no new transactions from the moment of the command, whether this is awaited to its end or not.
-    pub(super) async fn run(mut self) -> Result<(), String> {
-        self.0.query(&format!("PAUSE {}", escape_identifier(&self.1))).await.map(drop)
-    }
+async fn names(session: &mut Session, command: &str, column: &str) -> Result<BTreeSet<String>, ConsoleError> {
+    let rows = session.query(command).await.map_err(ConsoleError::Refused)?;
+    let column = session.column(column).map_err(ConsoleError::Refused)?;
+    Ok(rows.iter().map(|row| row.text(column).to_owned()).collect())
 }
 
 impl Console {
+    pub(super) fn has_entries_of(&self, other: &Self) -> bool {
+        self.pooler.has_address_of(&other.pooler) && (&self.addresses, self.port) == (&other.addresses, other.port)
+    }
+
     async fn connect(&self) -> Result<TcpStream, ConsoleError> {
         let stream = TcpStream::connect((self.pooler.host.as_str(), self.pooler.port)).await;
         stream.map_err(|error| ConsoleError::Unreachable(error.to_string()))
@@ -106,7 +112,10 @@ impl Console {
     async fn entries(&self, session: &mut Session) -> Result<Vec<Entry>, ConsoleError> {
         let rows = session.query("SHOW DATABASES").await.map_err(ConsoleError::Refused)?;
         let column = |name| session.column(name).map_err(ConsoleError::Refused);
-        let (name, host, port, paused) = (column("name")?, column("host")?, column("port")?, column("paused")?);
+        let name = column("name")?;
+        let host = column("host")?;
+        let port = column("port")?;
+        let paused = column("paused")?;
         let rows = Vec::from_iter(rows.iter().filter(|row| row.text(port).parse() == Ok(self.port)));
         let are_ours = join_all(rows.iter().map(|row| self.is_ours(row.text(host)))).await;
         let ours = rows.iter().zip(are_ours).filter(|(_, is_ours)| *is_ours);
@@ -115,14 +124,27 @@ impl Console {
         Ok(entries.collect())
     }
 
-    /// Logs in for each entry. Pauses nothing yet.
-    pub(super) async fn prepare_pause(&self) -> Result<Vec<PendingPause>, ConsoleError> {
+    /// Logs in for each entry, because PgBouncer answers `PAUSE` only when the pause is complete. Pauses nothing yet.
+    pub(super) async fn prepare_pause(&self) -> Result<(), ConsoleError> {
         let stream = timeout(CONNECT_WAIT, self.connect()).await.map_err(|_| ConsoleError::silent())??;
         let mut first = self.log_in_over(stream).await?;
         let entries = self.entries(&mut first).await?;
         let more = join_all(entries.iter().skip(1).map(|_| self.log_in())).await;
         let sessions = std::iter::once(Ok(first)).chain(more);
-        entries.into_iter().zip(sessions).map(|(entry, session)| Ok(PendingPause(session?, entry.name))).collect()
+        let pauses = entries.into_iter().zip(sessions).map(|(entry, session)| Ok((session?, entry.name)));
+        *self.logins.pauses.lock().await = pauses.collect::<Result<_, _>>()?;
+        Ok(())
+    }
+
+    /// The prepared entries take no new transactions from now on, whether this is awaited to its end or not.
+    pub(super) async fn pause(&self) -> Result<(), ConsoleError> {
+        let prepared = std::mem::take(&mut *self.logins.pauses.lock().await);
+        self.logins.has_paused.fetch_or(!prepared.is_empty(), Ordering::Relaxed);
+        let pause = async |(mut session, name): (Session, String)| {
+            session.query(&format!("PAUSE {}", escape_identifier(&name))).await.map(drop)
+        };
+        let results = join_all(Vec::from_iter(prepared.into_iter().map(pause))).await;
+        results.into_iter().collect::<Result<(), _>>().map_err(ConsoleError::Refused)
     }
 
     /// A login takes much longer than a resumption, and clients would wait for it.
@@ -138,15 +160,25 @@ impl Console {
             Some(session) => session,
             None => self.log_in().await?,
         };
-        let entries = self.entries(&mut session).await?;
-        for entry in entries.iter().filter(|entry| entry.is_paused) {
-            session
-                .query(&format!("RESUME {}", escape_identifier(&entry.name)))
-                .await
-                .map_err(ConsoleError::Refused)?;
+        let resume = |name: &str| format!("RESUME {}", escape_identifier(name));
+        for entry in self.entries(&mut session).await?.iter().filter(|entry| entry.is_paused) {
+            session.query(&resume(&entry.name)).await.map_err(ConsoleError::Refused)?;
             tracing::info!("resumed {} in the PgBouncer {}", entry.name, self.pooler);
         }
+        // An entry that `*` has created is not listed while it has no connections, but it keeps its pool and its pause.
+        let listed = names(&mut session, "SHOW DATABASES", "name").await?;
+        for name in names(&mut session, "SHOW POOLS", "database").await?.difference(&listed) {
+            // The answer for an entry that is not paused is an error.
+            if session.query(&resume(name)).await.is_ok() {
+                tracing::info!("resumed {name} in the PgBouncer {}", self.pooler);
+            }
+        }
+        self.logins.has_paused.store(false, Ordering::Relaxed);
         Ok(())
+    }
+
+    pub(super) fn has_paused(&self) -> bool {
+        self.logins.has_paused.load(Ordering::Relaxed)
     }
 
     /// Fails if a pause would fail. A user in `stats_users` can log in, but not pause.

@@ -25,7 +25,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
-use self::console::{Console, PendingPause};
+use self::console::{Console, ConsoleError};
 use crate::alarms::{AlarmReport, AlarmSource};
 use crate::membership::side_group::{self, GroupEvent, GroupSender};
 
@@ -34,8 +34,8 @@ const GROUP: &str = "rgmanager-poolers";
 const LOGIN_WAIT: Duration = Duration::from_secs(3);
 /// For the answer to `PAUSE`, which comes when the open transactions have ended. The drain waits for longer ones.
 const PAUSE_WAIT: Duration = Duration::from_millis(50);
-/// For this node's logins, and then those of the other members with their pauses.
-const MEMBERS_WAIT: Duration = Duration::from_secs(7);
+/// For the other members to report a step, beyond its own limit.
+const MEMBERS_WAIT: Duration = Duration::from_millis(500);
 
 /// A database with poolers, as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,30 +60,49 @@ enum Phase {
 /// By the name of the database.
 type PooledDatabases = BTreeMap<String, PooledDatabase>;
 
+/// Nothing is paused until all logins have ended, so no client waits for a pooler that does not respond.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Step {
+    LogIn,
+    Pause,
+}
+
+/// A step for the poolers of a database.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Order {
+    database: String,
+    step: Step,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Message {
-    Pause { database: String },
-    Paused { database: String },
+    Do(Order),
+    Done(Order),
 }
 
 /// The driver's handle.
 pub(crate) struct Poolers {
     databases: watch::Sender<PooledDatabases>,
     pauser: Pauser,
+    /// Those of the task.
+    consoles: watch::Receiver<Vec<Console>>,
 }
 
 /// The handle of a database's worker.
 #[derive(Debug, Clone)]
-pub(crate) struct Pauser(mpsc::Sender<(String, oneshot::Sender<()>)>);
+pub(crate) struct Pauser(mpsc::Sender<(Order, oneshot::Sender<()>)>);
 
 impl Pauser {
     /// Returns when the poolers that can be reached pass no new transactions on.
     pub(super) async fn pause(&self, database: &str) {
-        let (done, paused) = oneshot::channel();
-        if self.0.try_send((database.to_owned(), done)).is_ok() {
-            // The task drops the sender when it is done.
-            let _ = timeout(MEMBERS_WAIT, paused).await;
+        for (step, limit) in [(Step::LogIn, LOGIN_WAIT), (Step::Pause, PAUSE_WAIT)] {
+            let (done, ended) = oneshot::channel();
+            if self.0.try_send((Order { database: database.to_owned(), step }, done)).is_ok() {
+                // The task drops the sender when it is done.
+                let _ = timeout(limit + MEMBERS_WAIT, ended).await;
+            }
         }
     }
 }
@@ -106,15 +125,23 @@ impl Poolers {
             members: BTreeSet::new(),
             awaited: BTreeMap::new(),
             faults: watch::Sender::default(),
+            all_consoles: watch::Sender::default(),
         };
+        let consoles = worker.all_consoles.subscribe();
         let task = async move {
             Box::pin(worker.run(received, requests, alarms)).await;
         };
-        (Self { databases, pauser: Pauser(pauser) }, task)
+        (Self { databases, pauser: Pauser(pauser), consoles }, task)
     }
 
     pub(crate) fn pauser(&self) -> Pauser {
         self.pauser.clone()
+    }
+
+    /// Resumes what this node has paused, because no other node reaches its `localhost`.
+    pub(crate) async fn before_exit(&self) {
+        let paused = Vec::from_iter(self.consoles.borrow().iter().filter(|it| it.has_paused()).cloned());
+        join_all(Vec::from_iter(paused.into_iter().map(resumption::before_exit))).await;
     }
 
     pub(crate) fn follow(&self, conf: &Conf, status: &ClusterStatus) {
@@ -155,54 +182,34 @@ struct Worker {
     secrets: Secrets,
     clock: Clock,
     databases: BTreeMap<String, FollowedDatabase>,
-    tasks: JoinSet<TaskResult>,
+    /// A task returns the order of another member that it has carried out.
+    tasks: JoinSet<Option<Order>>,
     group: GroupSender<Message>,
     members: BTreeSet<NodeId>,
-    /// The pauses that this node has asked for: the members that have not answered. Dropping the sender ends the wait.
-    awaited: BTreeMap<String, (BTreeSet<NodeId>, Arc<oneshot::Sender<()>>)>,
+    /// The steps that this node has asked for: the members that have not answered. Dropping the sender ends the wait.
+    awaited: BTreeMap<Order, (BTreeSet<NodeId>, Arc<oneshot::Sender<()>>)>,
     /// The current alarms of each database.
     faults: watch::Sender<BTreeMap<String, Vec<Alarm>>>,
-}
-
-/// What a task of the worker has done.
-enum TaskResult {
-    /// This node has logged in to the poolers that have an address, and can begin the pause.
-    LoggedIn {
-        database: String,
-        pauses: Vec<PendingPause>,
-        done: oneshot::Sender<()>,
-    },
-    /// This node has paused its own poolers of the database.
-    PausedOwn(String),
-    Nothing,
+    all_consoles: watch::Sender<Vec<Console>>,
 }
 
 /// Leaves out the poolers that cannot be reached.
-async fn log_in(consoles: Vec<Console>) -> Vec<PendingPause> {
-    let results = join_all(consoles.iter().map(|console| timeout(LOGIN_WAIT, console.prepare_pause()))).await;
-    let mut pauses = Vec::new();
-    for (Console { pooler, .. }, result) in consoles.iter().zip(results) {
-        match result {
-            Ok(Ok(prepared)) => pauses.extend(prepared),
-            Ok(Err(why)) => tracing::warn!("cannot pause the PgBouncer {pooler}: {why}"),
-            Err(_) => tracing::warn!("cannot pause the PgBouncer {pooler}: it does not respond"),
-        }
-    }
-    pauses
-}
-
-async fn pause(pauses: Vec<PendingPause>) {
-    let results = timeout(PAUSE_WAIT, join_all(pauses.into_iter().map(PendingPause::run))).await;
-    for why in results.into_iter().flatten().filter_map(Result::err) {
-        tracing::warn!("cannot pause a PgBouncer: {why}");
-    }
+async fn carry_out(step: Step, consoles: Vec<Console>) {
+    let one = async |console: &Console| {
+        let result = match step {
+            Step::LogIn => timeout(LOGIN_WAIT, console.prepare_pause()).await.unwrap_or(Err(ConsoleError::silent())),
+            Step::Pause => timeout(PAUSE_WAIT, console.pause()).await.unwrap_or(Ok(())),
+        };
+        result.unwrap_or_else(|why| tracing::warn!("cannot pause the PgBouncer {}: {why}", console.pooler));
+    };
+    join_all(Vec::from_iter(consoles.iter().map(one))).await;
 }
 
 impl Worker {
     async fn run(
         mut self,
         mut databases: watch::Receiver<PooledDatabases>,
-        mut requests: mpsc::Receiver<(String, oneshot::Sender<()>)>,
+        mut requests: mpsc::Receiver<(Order, oneshot::Sender<()>)>,
         alarms: mpsc::Sender<AlarmReport>,
     ) -> Option<()> {
         let (sender, mut events) = mpsc::channel(16);
@@ -217,14 +224,18 @@ impl Worker {
                     if let Some(sender) = unjoined.take_if(|_| needs_group) {
                         self.tasks.spawn(async {
                             side_group::stay_in(GROUP, sender, std::convert::identity).await;
-                            TaskResult::Nothing
+                            None
                         });
                     }
                     self.follow(all);
                 }
-                Some((database, done)) = requests.recv() => self.prepare_pause(database, done),
+                Some((order, done)) = requests.recv() => self.begin(order, done),
                 Some(event) = events.recv() => self.take_event(event),
-                Some(ended) = self.tasks.join_next() => self.take_result(ended.unwrap_or(TaskResult::Nothing)),
+                Some(ended) = self.tasks.join_next() => {
+                    if let Ok(Some(order)) = ended {
+                        self.group.send(&Message::Done(order));
+                    }
+                }
                 Ok(()) = faults.changed() => {
                     let all = faults.borrow_and_update().values().flatten().cloned().collect();
                     alarms.send(AlarmReport::Found(AlarmSource::Poolers, all)).await.ok()?;
@@ -234,8 +245,8 @@ impl Worker {
     }
 
     fn follow(&mut self, all: PooledDatabases) {
-        for (name, removed) in self.databases.extract_if(.., |name, _| !all.contains_key(name)) {
-            removed.resumption.abort();
+        for (name, removed) in Vec::from_iter(self.databases.extract_if(.., |name, _| !all.contains_key(name))) {
+            self.retire(&name, removed);
             self.faults.send_modify(|faults| drop(faults.remove(&name)));
         }
         for (name, pooled) in all {
@@ -254,17 +265,21 @@ impl Worker {
                 }
             };
             let consoles = Vec::from_iter(pooled.poolers.iter().map(console));
-            let (faults, key) = (self.faults.clone(), name.clone());
+            let faults = self.faults.clone();
+            let key = name.clone();
             let report = move |alarms| faults.send_modify(|all| drop(all.insert(key.clone(), alarms)));
             let task = Box::pin(resumption::run(pooled.clone(), consoles.clone(), self.clock, report));
             let resumption = self.tasks.spawn(async {
                 task.await;
-                TaskResult::Nothing
+                None
             });
-            if let Some(earlier) = self.databases.insert(name, FollowedDatabase { pooled, consoles, resumption }) {
-                earlier.resumption.abort();
+            if let Some(earlier) =
+                self.databases.insert(name.clone(), FollowedDatabase { pooled, consoles, resumption })
+            {
+                self.retire(&name, earlier);
             }
         }
+        self.all_consoles.send_replace(self.databases.values().flat_map(|it| it.consoles.clone()).collect());
     }
 
     fn consoles(&self, database: &str, is_on_each_node: bool) -> Vec<Console> {
@@ -272,28 +287,29 @@ impl Worker {
         all.filter(|it| it.pooler.is_on_each_node() == is_on_each_node).cloned().collect()
     }
 
-    /// Nothing is paused while this node waits for a pooler that does not respond.
-    fn prepare_pause(&mut self, database: String, done: oneshot::Sender<()>) {
-        let pauses = Box::pin(log_in(self.consoles(&database, false)));
-        self.tasks.spawn(async move { TaskResult::LoggedIn { pauses: pauses.await, database, done } });
+    fn begin(&mut self, order: Order, done: oneshot::Sender<()>) {
+        let done = Arc::new(done);
+        let work = Box::pin(carry_out(order.step, self.consoles(&order.database, false)));
+        if !self.consoles(&order.database, true).is_empty() && !self.members.is_empty() {
+            self.awaited.insert(order.clone(), (self.members.clone(), Arc::clone(&done)));
+            self.group.send(&Message::Do(order));
+        }
+        self.tasks.spawn(async move {
+            work.await;
+            drop(done);
+            None
+        });
     }
 
-    fn take_result(&mut self, result: TaskResult) {
-        match result {
-            TaskResult::LoggedIn { database, pauses, done } => {
-                let done = Arc::new(done);
-                if !self.consoles(&database, true).is_empty() && !self.members.is_empty() {
-                    self.awaited.insert(database.clone(), (self.members.clone(), Arc::clone(&done)));
-                    self.group.send(&Message::Pause { database });
-                }
-                self.tasks.spawn(async move {
-                    pause(pauses).await;
-                    drop(done);
-                    TaskResult::Nothing
-                });
-            }
-            TaskResult::PausedOwn(database) => self.group.send(&Message::Paused { database }),
-            TaskResult::Nothing => {}
+    /// Ends the task of an earlier state. A pooler that has left the configuration may still be paused.
+    fn retire(&mut self, name: &str, earlier: FollowedDatabase) {
+        earlier.resumption.abort();
+        let present = self.databases.get(name).map_or(&[][..], |it| &it.consoles);
+        for console in earlier.consoles.into_iter().filter(|old| present.iter().all(|it| !it.has_entries_of(old))) {
+            self.tasks.spawn(Box::pin(async move {
+                resumption::release(&console).await;
+                None
+            }));
         }
     }
 
@@ -301,15 +317,15 @@ impl Worker {
         match event {
             GroupEvent::Joined(sender) => self.group = sender,
             GroupEvent::Members { members, .. } => self.members = members.iter().map(|it| it.node).collect(),
-            GroupEvent::Message { message: Message::Pause { database }, .. } => {
-                let pauses = Box::pin(log_in(self.consoles(&database, true)));
+            GroupEvent::Message { message: Message::Do(order), .. } => {
+                let work = Box::pin(carry_out(order.step, self.consoles(&order.database, true)));
                 self.tasks.spawn(async move {
-                    pause(pauses.await).await;
-                    TaskResult::PausedOwn(database)
+                    work.await;
+                    Some(order)
                 });
             }
-            GroupEvent::Message { from, message: Message::Paused { database }, .. } => {
-                self.awaited.entry(database).and_modify(|(missing, _)| _ = missing.remove(&from.node));
+            GroupEvent::Message { from, message: Message::Done(order), .. } => {
+                self.awaited.entry(order).and_modify(|(missing, _)| _ = missing.remove(&from.node));
             }
             GroupEvent::Unreadable { .. } => {}
             GroupEvent::Lost => {

@@ -8,6 +8,7 @@ use machine::clock::Clock;
 use model::rhel6_text::shell_word;
 use model::sentence;
 use model::status::{Alarm, AlarmKind};
+use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::console::{Console, ConsoleError};
@@ -21,6 +22,9 @@ const RETRY_AFTER: [Duration; 2] = [Duration::from_millis(250), Duration::from_s
 const LATE_PAUSE: Duration = Duration::from_secs(2);
 /// Other nodes leave the first attempt to the primary's node, which may not reach the PgBouncer.
 const SECOND_IN_LINE: Duration = Duration::from_secs(1);
+/// How long a node that leaves waits for the new primary before it resumes what it has paused.
+const EXIT_WAIT: Duration = Duration::from_secs(5);
+const EXIT_POLL: Duration = Duration::from_millis(20);
 const CHECK_EVERY: Duration = Duration::from_secs(60);
 const CHECK_FAULTY_EVERY: Duration = Duration::from_secs(10);
 
@@ -41,6 +45,25 @@ async fn resume(console: &Console, is_own: bool) {
         pause = (pause * 2).min(RETRY_AFTER[1]);
     }
     sleep(LATE_PAUSE).await;
+    drop(in_time(console.resume()).await);
+}
+
+/// The last attempts for a PgBouncer that the cluster is about to forget.
+pub(super) async fn release(console: &Console) {
+    drop(in_time(console.resume()).await);
+    sleep(LATE_PAUSE).await;
+    drop(in_time(console.resume()).await);
+}
+
+/// A node that leaves does not learn when its database serves again, so it looks as a client would.
+pub(super) async fn before_exit(console: Console) {
+    let serves = async {
+        let Some(address) = console.addresses.first() else { return };
+        while !matches!(timeout(RETRY_AFTER[0], TcpStream::connect((*address, console.port))).await, Ok(Ok(_))) {
+            sleep(EXIT_POLL).await;
+        }
+    };
+    drop(timeout(EXIT_WAIT, serves).await);
     drop(in_time(console.resume()).await);
 }
 

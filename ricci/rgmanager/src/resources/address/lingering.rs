@@ -42,7 +42,8 @@ fn route_commands(address: IpAddr, link: &str, limit: Duration) -> (String, Stri
     let rules = |verb: &str| {
         [6, icmp].map(|number| format!("rule {verb} to {address} iif {link} ipproto {number} table {TABLE}\n")).concat()
     };
-    let (begin, end) = (rules("add"), format!("{}route del {route}\n", rules("del")));
+    let begin = rules("add");
+    let end = format!("{}route del {route}\n", rules("del"));
     if address.is_ipv6() {
         return (format!("route replace {route} expires {seconds}\n{begin}"), end);
     }
