@@ -29,7 +29,8 @@ const CONF: &str = r#"<cluster name="prod" config_version="7">
   <failoverdomains><failoverdomain name="east"><failoverdomainnode name="node1"/></failoverdomain></failoverdomains>
   <resources><ip address="192.0.2.90"/><apache name="httpd"><action name="start" timeout="9"/></apache></resources>
   <service name="web"><ip address="192.0.2.80/24"/></service>
-  <service name="db"><database name="db" type="postgresql" source="node1" password="secret:db"/><ip address="192.0.2.81/24"/></service>
+  <service name="db"><database name="db" type="postgresql" source="node1" password="secret:db">
+    <pooler host="localhost" user="cluster"/></database><ip address="192.0.2.81/24"/></service>
   <vm name="guest1" xmlfile="/guest1.xml"/><apart services="db vm:guest1"/>
 </rm></cluster>"#;
 

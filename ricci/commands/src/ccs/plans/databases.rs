@@ -13,7 +13,7 @@ use model::ids::{ConfVersion, NodeName, ServiceName};
 use model::status::ClusterStatus;
 use procedures::Cluster;
 
-use super::database_settings;
+use super::{database_settings, secrets};
 use crate::ccs::command_line::options::{Options, attributes, take};
 use crate::ccs::connection::cluster::Nodes;
 use crate::ccs::connection::remote::{self, NodeConnection, QUICK, block_on};
@@ -37,7 +37,8 @@ pub(in crate::ccs) const EDITS: [&str; 10] = [
 
 impl From<Invalid> for CcsError {
     fn from(Invalid { field, text }: Invalid) -> Self {
-        Self::new(format!("{field}: {text}"))
+        // The console's form has the user of the PgBouncers beside other fields.
+        Self::new(format!("{}: {text}", field.trim_start_matches("pooler_")))
     }
 }
 
@@ -129,10 +130,11 @@ pub(in crate::ccs) fn edit(command: &str, options: &Options) -> Result<String, C
         ("rmdatabase", []) => edits::remove(conf, &name)?,
         _ => return Err(CcsError::usage(format!("invalid use of --{command}"))),
     };
-    if options.backup {
-        target.back_up()?;
-    }
-    target.write(&read.source, &read.edited(&changes)?, WriteOptions::of(options))?;
+    let next = Document::parse(&read.edited(&changes)?).0;
+    let mut passwords = sealed::plain(&next, |_, _, _| false);
+    passwords
+        .retain(|it| command == "addpooler" && options.file.is_none() && next.name(it.element) == poolers::ELEMENT);
+    secrets::write_sealed(options, (&mut target, &read.source), next, passwords)?;
     if command == "setparameter" {
         await_settings(&mut target, conf, &name)?;
     }

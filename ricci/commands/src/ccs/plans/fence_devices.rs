@@ -1,19 +1,15 @@
 //! `--setfencedev`. It must work while a node is down, because that node may wait for the device.
 
-use management::wire::api::Secret;
 use model::agents::fence_names::is_same_argument;
 use model::conf::edit::AttributeChanges;
 use model::conf::secrets::sealed::{self, SecretLocation};
 use model::conf::{Document, Edit, ElementId, apply};
 use model::ids::ConfVersion;
-use model::status::Membership;
-use procedures::Cluster;
 
+use super::secrets;
 use crate::ccs::command_line::options::{Options, attributes};
 use crate::ccs::conf::{edit, fence_secrets};
-use crate::ccs::connection::cluster::Nodes;
-use crate::ccs::connection::remote::{NodeConnection, ask_password, block_on};
-use crate::ccs::connection::target::WriteOptions;
+use crate::ccs::connection::remote::ask_password;
 use crate::ccs::fault::{CcsError, warn};
 
 pub(in crate::ccs) fn set(options: &Options) -> Result<String, CcsError> {
@@ -35,25 +31,9 @@ pub(in crate::ccs) fn set(options: &Options) -> Result<String, CcsError> {
         devices.contains(&found.element) && former.and_then(sealed::referred).is_some()
     };
     let secrets = Vec::from_iter(fence_secrets::plain(target.host(), &document).into_iter().filter(was_secret));
-    let mut note = None;
-    if !secrets.is_empty() && !options.dry_run {
-        match with_secrets_stored(options, &document, secrets) {
-            Ok(sealed) => document = sealed,
-            Err(why) => note = Some(why.text),
-        }
-    }
     let version = ConfVersion(edit::version(&before)?.0.saturating_add(1));
     apply(&mut document, &Edit::SetVersion { version })?;
-    if options.backup {
-        target.back_up()?;
-    }
-    target.write(&source, &document.print(), WriteOptions::of(options))?;
-    if let Some(why) = note {
-        warn(format!(
-            "the password is saved in cluster.conf, so that every node gets it ({why}). When all nodes are running, \
-             move it out with: ccs --movesecrets"
-        ));
-    }
+    secrets::write_sealed(options, (&mut target, &source), document, secrets)?;
     Ok(String::new())
 }
 
@@ -87,26 +67,4 @@ fn change(document: &mut Document, device: ElementId, given: &[(String, String)]
         attributes.insert(spelling(device, option).unwrap_or_else(|| option.clone()), value);
     }
     Ok(apply(document, &Edit::SetFenceDevice { name, attributes })?)
-}
-
-/// A node that misses a secret could fence nobody after its return, so all nodes must get it.
-fn with_secrets_stored(
-    options: &Options,
-    document: &Document,
-    plain: Vec<SecretLocation>,
-) -> Result<Document, CcsError> {
-    let host = NodeConnection::selected(options, CcsError::new("only ricci stores secrets"))?;
-    let status = host.fetch(calls::STATUS, &())?;
-    if let Some(node) = status.nodes.iter().find(|node| node.configured && node.member != Membership::Member) {
-        return Err(CcsError::new(format!("{} is not a member", node.name)));
-    }
-    let nodes = Nodes::of_host(options, host)?;
-    let mut document = document.clone();
-    for (name, value) in sealed::extract_these(&mut document, plain, || uuid::Uuid::new_v4().as_fields().0) {
-        let secret = Secret { value };
-        for node in nodes.names() {
-            block_on((&nodes as &dyn Cluster).call(&node, calls::PUT_SECRET.of(&name), &secret))?;
-        }
-    }
-    Ok(document)
 }

@@ -9,6 +9,7 @@ pub(super) mod delete_node;
 pub(super) mod fence_devices;
 mod managers;
 mod network_work;
+mod secrets;
 pub(super) mod servers;
 mod service_files;
 mod storage;

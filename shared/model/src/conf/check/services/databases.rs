@@ -13,7 +13,9 @@ use crate::conf::elements::{DATABASE, DATABASE_POOLER};
 use crate::conf::secrets::masking;
 use crate::conf::services::backups::{self, Backup};
 use crate::conf::services::data_id::DATA_ID;
-use crate::conf::services::databases::{Database, DatabaseKind, ELEMENT, ReplicationMode, SETTING, is_valid_name};
+use crate::conf::services::databases::{
+    Database, DatabaseKind, ELEMENT, ReplicationMode, SETTING, SWITCHOVER_LAG, is_valid_name,
+};
 use crate::conf::services::{database_access, overlap, poolers};
 use crate::conf::types::{Conf, Service};
 use crate::conf::{Finding, LoadedConf, Severity};
@@ -177,17 +179,20 @@ fn check_poolers(ctx: &mut Context<'_>, database: ElementId) {
     }
 }
 
-/// Services have the same attribute as databases.
+/// Services have the attribute `drain`, too.
 fn check_drains(ctx: &mut Context<'_>) {
     let document = ctx.document;
     for element in
         ["/cluster/rm/service", "/cluster/rm/service/database"].into_iter().flat_map(|it| document.select(it))
     {
-        let Some(value) = ctx.text(element, overlap::DRAIN) else { continue };
-        if parse_duration_ms(value) > overlap::DRAIN_MAX_MS {
-            let text = sentence!("drain=\"{value}\" is longer than 10 minutes", value);
-            let hint = sentence!("enter a shorter time in whole seconds or minutes, such as 30s or 5m");
-            ctx.error("drain", document.attribute_place(element, overlap::DRAIN), text, hint);
+        for name in [overlap::DRAIN, SWITCHOVER_LAG] {
+            let Some(value) = ctx.text(element, name) else { continue };
+            // In a duration of RHEL 6, `5ms` is five minutes.
+            if value.to_ascii_lowercase().contains("ms") || parse_duration_ms(value) > overlap::DRAIN_MAX_MS {
+                let text = sentence!("{name}=\"{value}\" is not allowed", name, value);
+                let hint = sentence!("enter whole seconds or minutes up to 10 minutes, such as 30s or 5m");
+                ctx.error("drain", document.attribute_place(element, name), text, hint);
+            }
         }
     }
 }
