@@ -16,6 +16,9 @@ use crate::{BackgroundCommand, Endpoint, Lab, wait_for};
 pub(super) const PORT: u16 = 6432;
 const ADMINISTRATOR: &str = "cluster";
 const ADMINISTRATOR_PASSWORD: &str = "canary-pooler-7Hq3";
+/// With a plain password, PgBouncer picks a new salt for each login, and an unoptimized rgmanager is slow to hash it.
+const ADMINISTRATOR_SECRET: &str = "SCRAM-SHA-256$4096:bGFiLXBvb2xlci1zYWx0IQ==$\
+    67b2NbpffhYUj3OOnY//4+fupizfgXTF9BBOqPxoJWs=:i12PShYty9oNKvBmWiMy5zXxqWfa26uQMZ/xmS18/P0=";
 const START_LIMIT: Duration = Duration::from_secs(30);
 
 /// The names and contents of PgBouncer's files, for this folder.
@@ -25,7 +28,7 @@ pub(super) fn files(folder: &str) -> [(String, String); 2] {
          unix_socket_dir =\nauth_type = scram-sha-256\nauth_file = {folder}/userlist.txt\n\
          admin_users = {ADMINISTRATOR}\npool_mode = transaction\n"
     );
-    let users = format!("\"{USER}\" \"{PASSWORD}\"\n\"{ADMINISTRATOR}\" \"{ADMINISTRATOR_PASSWORD}\"\n");
+    let users = format!("\"{USER}\" \"{PASSWORD}\"\n\"{ADMINISTRATOR}\" \"{ADMINISTRATOR_SECRET}\"\n");
     [(format!("{folder}/pgbouncer.ini"), settings), (format!("{folder}/userlist.txt"), users)]
 }
 

@@ -171,6 +171,8 @@ impl Console {
             // The answer for an entry that is not paused is an error.
             if session.query(&resume(name)).await.is_ok() {
                 tracing::info!("resumed {name} in the PgBouncer {}", self.pooler);
+            } else {
+                session.recover().await.map_err(ConsoleError::Refused)?;
             }
         }
         self.logins.has_paused.store(false, Ordering::Relaxed);

@@ -117,6 +117,11 @@ impl Session {
         self.exchange(&request).await
     }
 
+    /// After the server has reported an error, waits until it is ready for the next query.
+    pub(in crate::databases) async fn recover(&mut self) -> DriverResult<()> {
+        self.exchange(&[]).await.map(drop)
+    }
+
     /// Makes a replication slot keep no rows, as a standby without queries would. The slot keeps its log. `position`:
     /// the end of the server's log.
     pub(super) async fn release_rows(mut self, slot: &str, position: &str) -> DriverResult<()> {
