@@ -39,7 +39,8 @@ async fn resume(console: &Console, is_own: bool) {
         return drop(in_time(console.resume()).await);
     }
     let mut pause = RETRY_AFTER[0];
-    while let Err(error) = in_time(console.resume()).await {
+    // An overloaded machine gets more time with each attempt.
+    while let Err(error) = timeout(ANSWER_WAIT + pause, console.resume()).await.unwrap_or(Err(ConsoleError::silent())) {
         tracing::debug!("cannot resume the PgBouncer {}: {error}", console.pooler);
         sleep(pause).await;
         pause = (pause * 2).min(RETRY_AFTER[1]);
