@@ -32,6 +32,9 @@ try:
 except TimeoutError: pass
 "#;
 
+/// Takes the old node and the new one.
+type Fault<'a> = &'a dyn Fn(usize, usize) -> Result<()>;
+
 /// nginx with its back end, on node1 of three.
 fn boot(drain: &str) -> Result<Cluster> {
     let rm = format!(
@@ -173,7 +176,7 @@ fn lingering_ends_with_a_second_move_a_killed_daemon_or_a_power_cut() -> Result<
     let lab = &cluster.lab;
     let kill = |host| lab.sh_ok(Endpoint::Host(host), "systemctl kill --kill-whom=main -s KILL rgmanager").map(drop);
     let second_move = |old| lab.sh_ok(Endpoint::Host(old), &format!("clusvcadm -r web -m node{old}")).map(drop);
-    let faults: [(&str, &dyn Fn(usize, usize) -> Result<()>); 5] = [
+    let faults: [(&str, Fault<'_>); 5] = [
         ("a move back", &|old, _| second_move(old)),
         ("a kill on the old node", &|old, _| kill(old)),
         ("a kill on the new node", &|_, new| kill(new)),

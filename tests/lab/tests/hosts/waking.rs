@@ -15,6 +15,8 @@ pub(crate) const IPV6_ADDRESS: &str = "fd00:77::100";
 /// Ten times the age from which a connection must be woken, for loaded machines.
 pub(crate) const REPORTED_AFTER: Duration = Duration::from_secs(1);
 
+const INSTALL_LIMIT: Duration = Duration::from_secs(300);
+
 /// As strict as ufw, for the client, which has no system of its own.
 const CLIENT_FIREWALL: &str = "nft 'table inet client { chain input { type filter hook input priority 0; policy drop; \
     ct state invalid drop; ct state established,related accept; meta l4proto ipv6-icmp accept; }; }'";
@@ -65,8 +67,11 @@ fn clients_are_woken_behind(package: &str, firewall: &str) -> Result<()> {
     cluster.wait_members(1, &[1, 2, 3], SOON)?;
     add_ipv6(lab, &[1, 2, 3])?;
     lab.sh_ok(Endpoint::Client, CLIENT_FIREWALL)?;
+    let install = archives::install_line(&[package]);
     for host in 1..=3 {
-        lab.sh_ok(Endpoint::Host(host), &format!("{} && {firewall}", archives::install_line(&[package])))?;
+        let installed = lab.exec_within(INSTALL_LIMIT, Endpoint::Host(host), &["sh", "-c", &install])?;
+        ensure!(installed.code == 0, "{package} was not installed: {installed:?}");
+        lab.sh_ok(Endpoint::Host(host), firewall)?;
     }
     lab.sh_ok(Endpoint::Host(1), "clusvcadm -e web -m node1")?;
     let mut clients = Vec::new();
