@@ -99,6 +99,9 @@ fn clients_are_woken_behind_ufw() -> Result<()> {
 #[test]
 fn clients_are_woken_behind_firewalld() -> Result<()> {
     let ports = format!("--add-port=5405/udp --add-port={WAITING_PORT}/tcp");
-    let start = format!("firewall-offline-cmd {ports} && systemctl start firewalld && firewall-cmd --state");
+    // The installation was not allowed to reload the bus, which must know the policy of firewalld.
+    let start = format!(
+        "systemctl reload dbus && firewall-offline-cmd {ports} && systemctl start firewalld && firewall-cmd --state"
+    );
     clients_are_woken_behind("firewalld", &start)
 }
