@@ -213,8 +213,9 @@ impl AgentsState {
         address::stop_marks::before_run(&spec);
         // These tasks end with the run.
         let _closing = JoinSet::from_iter(spec.served_addresses.iter().copied().map(disconnect::during_slow_stop));
+        let begun = Instant::now();
+        let mut is_placed = false;
         if self.places.sets_addresses {
-            let begun = Instant::now();
             if Box::pin(lingering::begin(&spec)).await || (spec.hands_over && Box::pin(address::hand_over(&spec)).await)
             {
                 return RunResult { duration_ms: millis(begun.elapsed()), ..spec.refused(OCF_SUCCESS, String::new()) };
@@ -222,7 +223,7 @@ impl AgentsState {
             if spec.operation == Operation::Start {
                 Box::pin(lingering::before_start(&spec)).await;
                 address::record::before_start(&spec);
-                address::place(&spec);
+                is_placed = address::place(&spec);
             }
         }
         if let Some(unit) = Box::pin(self.unit_of(&spec.runner)).await {
@@ -236,6 +237,12 @@ impl AgentsState {
         };
         if self.places.sets_addresses && address::is_in_place(&spec) {
             return with_link(&spec, spec.refused(OCF_SUCCESS, String::new()));
+        }
+        if is_placed {
+            let started =
+                RunResult { duration_ms: millis(begun.elapsed()), ..spec.refused(OCF_SUCCESS, String::new()) };
+            address::stop_marks::after_success(&spec);
+            return with_link(&spec, self.with_address(&spec, started));
         }
         let earlier = self.living(&spec);
         let removes_address = self.places.sets_addresses && spec.operation == Operation::Stop;

@@ -1,7 +1,7 @@
 //! Moves IPv4 addresses between nodes without interrupting clients.
 //!
-//! Used by `agents` before and after IPaddr2 runs. `place` sets and announces the address immediately, before the
-//! agent has started its shell; the agent then finds it in place. `hand_over` moves an address to a node where its
+//! Used by `agents` before and after IPaddr2 runs. `place` sets and announces the address immediately, which is all
+//! that the agent would do for a start. `hand_over` moves an address to a node where its
 //! service is ready: new connections wait, the server completes its responses, the address is removed, and the next
 //! owner gets the waiting connections. `is_in_place` spares a regular check the processes of the agent. In all other
 //! cases the agent does the work. Whoever removes an address has `disconnect` end its connections. `restore` puts back
@@ -11,6 +11,7 @@ mod assign;
 pub(crate) mod connections;
 pub(crate) mod disconnect;
 mod firewall;
+mod first_announcement;
 mod late_connections;
 pub(crate) mod lingering;
 pub mod probe;
@@ -69,27 +70,34 @@ fn address_of(spec: &RunSpec) -> Option<Ipv4Addr> {
     }
 }
 
-/// Sets and announces the address for a start operation.
-pub(crate) fn place(spec: &RunSpec) {
-    let Some(address) = address_of(spec) else { return };
-    let Some(send_arp) = send_arp() else { return };
+fn has_packaged_agent(spec: &RunSpec) -> bool {
+    matches!(&spec.runner, Runner::Ocf { provider, kind } if provider == "heartbeat" && kind == "IPaddr2")
+}
+
+/// Sets and announces the address for a start operation. `false`: the agent must run, too.
+pub(crate) fn place(spec: &RunSpec) -> bool {
+    let Some(address) = address_of(spec) else { return false };
+    let Some(send_arp) = send_arp() else { return false };
     let prefix = match spec.parameters.get("cidr_netmask").map(|text| text.parse::<u8>()) {
-        Some(Err(_)) => return,
+        Some(Err(_)) => return false,
         prefix => prefix.and_then(Result::ok),
     };
     match assign::add(address, prefix, spec.parameters.get("nic").map(String::as_str)) {
-        Ok(Some(link)) => announce(send_arp, address, &link),
+        Ok(Some(link)) => {
+            let is_announced = first_announcement::send(address, &link).is_ok();
+            announce(send_arp, address, &link);
+            return is_announced && has_packaged_agent(spec);
+        }
         Ok(None) => {}
         Err(error) => tracing::debug!("cannot move {address} without interruption; its agent moves it: {error}"),
     }
+    false
 }
 
 /// Whether a regular check has passed. `false`: the agent decides.
 pub(super) fn is_in_place(spec: &RunSpec) -> bool {
     let is_regular = spec.operation == Operation::Monitor && !spec.is_probe() && spec.action.is_none();
-    let is_packaged =
-        matches!(&spec.runner, Runner::Ocf { provider, kind } if provider == "heartbeat" && kind == "IPaddr2");
-    let Some(address) = address_of(spec).filter(|_| is_regular && is_packaged) else { return false };
+    let Some(address) = address_of(spec).filter(|_| is_regular && has_packaged_agent(spec)) else { return false };
     matches!(assign::find_as_added(address), Ok(Some((link, prefix))) if is_as_configured(spec, &link, prefix))
 }
 

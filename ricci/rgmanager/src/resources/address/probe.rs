@@ -13,7 +13,7 @@ use machine::process::{self, ProcessResult, Program, Termination, essentials};
 use model::agents::footprint::parse_address;
 use model::conf::services::addresses::{AddressUse, address_uses};
 use model::conf::{Finding, LoadedConf, load};
-use node::corosync::query;
+use node::corosync::monitor;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -87,7 +87,7 @@ pub(super) fn any_address_of(spec: &RunSpec) -> Option<IpAddr> {
 
 /// Whether corosync on this node uses the address. Without corosync no service runs.
 pub(crate) async fn is_of_corosync(address: IpAddr) -> bool {
-    let nodes = query::link_status(LINKS_TIMEOUT).await.unwrap_or_default();
+    let nodes = monitor::link_status(LINKS_TIMEOUT).await.unwrap_or_default();
     let mut links = nodes.iter().flat_map(|node| &node.links);
     links.any(|link| parse_address(&link.from_address) == Some(address))
 }
