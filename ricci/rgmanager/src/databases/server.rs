@@ -87,6 +87,11 @@ pub(super) trait Server: Send + 'static {
     /// Makes a standby stop receiving, and returns its final position.
     fn freeze(&mut self, ctx: &Context) -> impl Future<Output = DriverResult<Position>> + Send;
 
+    /// Begins the part of `follow` that needs no running server, and does not wait for it.
+    fn prepare_following(&mut self, _: &Context, _: &NodeName) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
+
     /// Makes a standby follow `source` if it can. Does not wait for the stream.
     fn follow(&mut self, ctx: &Context, source: &NodeName) -> impl Future<Output = DriverResult<FollowAbility>> + Send;
 
@@ -230,6 +235,7 @@ pub(crate) struct DriverEnvironment {
 }
 
 /// One job, with what a driver needs for it.
+#[derive(Clone)]
 pub(super) struct Context {
     pub(super) job: Job,
     pub(super) surroundings: DriverEnvironment,

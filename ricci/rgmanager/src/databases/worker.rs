@@ -450,6 +450,9 @@ impl<S: Server> CopyWorker<S> {
                 None => self.await_other_data(ctx, folder.holds).await,
             };
         }
+        if let Some(source) = source.filter(|_| !folder.is_stray()) {
+            self.server.prepare_following(ctx, source).await;
+        }
         let Some(seen) = self.run_as_standby(ctx, may_restart).await? else { return Ok(()) };
         // On a full disk, the copy must still report its position.
         if let Err(why) = folder.forbid_writes().await {
@@ -523,6 +526,7 @@ impl<S: Server> CopyWorker<S> {
 
     /// Returns when the server runs as a standby with the configured settings. `None`: its start has taken one back.
     async fn run_as_standby(&mut self, ctx: &Context, may_restart: bool) -> DriverResult<Option<ServerObservation>> {
+        let begun = Instant::now();
         let mut has_started = false;
         loop {
             let seen = match self.look(ctx).await {
@@ -544,7 +548,8 @@ impl<S: Server> CopyWorker<S> {
                 }
                 State::Starting => {
                     ctx.reporter.tell(Condition::Starting);
-                    self.server.pause(ATTENTIVE).await;
+                    // After a switchover on two nodes, commits wait for this start.
+                    self.server.pause((begun.elapsed() / 10).clamp(QUICK / 2, ATTENTIVE)).await;
                     continue;
                 }
                 _ if has_started => return Err(ended(ctx)),

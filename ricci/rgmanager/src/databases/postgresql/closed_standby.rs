@@ -105,6 +105,11 @@ impl Files {
         self.postmaster().into_iter().for_each(|postmaster| signal(postmaster.pid, Signal::HUP));
     }
 
+    /// Begins a fast shutdown.
+    pub(super) fn interrupt(&self) {
+        self.postmaster().into_iter().for_each(|postmaster| signal(postmaster.pid, Signal::INT));
+    }
+
     /// The latest history file from this timeline on, with its number. A standby replays towards it.
     pub(super) fn latest_history(&self, timeline: u64) -> Option<(u64, String)> {
         let read = |number| Some((number, self.read(&history::file(number))?));

@@ -47,7 +47,7 @@ use self::history::{History, PROMOTIONS_KEPT, SourceReport};
 use self::readers::Replay;
 use self::session::{Row, Session};
 use self::settings::{ConfiguredRole, REPLICATOR};
-use self::source::{PROMOTIONS, WRITE_WAIT};
+use self::source::{EarlyQuery, PROMOTIONS, WRITE_WAIT};
 use super::folder::{self, Folder, text};
 use super::replay_progress::ReplayProgress;
 use super::server::{ANSWER_WAIT, Context, FollowAbility, Server, ServerObservation, StandbyProgress, State};
@@ -77,7 +77,7 @@ const LOOK: &str = "select pg_is_in_recovery(), \
         current_setting('synchronous_standby_names'), \
         case when not pg_is_in_recovery() then left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) end, \
         case when pg_is_in_recovery() then pg_is_wal_replay_paused() end, pg_last_wal_replay_lsn(), \
-        (select setting from pg_settings where name = 'max_standby_streaming_delay'); \
+        (select setting from pg_settings where name = 'max_standby_streaming_delay'), pg_last_wal_receive_lsn(); \
     select application_name, flush_lsn, replay_lsn, (extract(epoch from replay_lag) * 1e6)::bigint \
         from pg_stat_replication where usename = 'rgmanager_replication' and state = 'streaming' order by backend_start";
 
@@ -109,6 +109,8 @@ pub(super) struct Postgresql {
     files: Option<Files>,
     session: Option<Session>,
     is_down: bool,
+    /// A start has begun, and the server has not accepted connections since.
+    is_launching: bool,
     /// A demoted primary has no process but its archiver.
     archives: bool,
     /// The position of a standby that accepts no connections.
@@ -138,6 +140,9 @@ pub(super) struct Postgresql {
     checkpointed: Option<Instant>,
     /// The final position of a frozen standby, and the end of its last complete record.
     frozen: Option<(Position, u64)>,
+    /// The last answer of `identify`, with the received and the replayed offset at that time.
+    identified: Option<([Option<u64>; 2], Position)>,
+    early_query: Option<EarlyQuery>,
     /// The checkpointer has noticed that commits must wait.
     commits_wait: bool,
     /// The server last ran as the primary with the present files, so its next start needs no raised settings. On two
@@ -194,6 +199,7 @@ impl Postgresql {
         self.is_hung = answer.is_err() && wait == ANSWER_WAIT;
         let (session, rows) = answer.map_err(|_| silent(wait))??;
         self.session = Some(session);
+        self.is_launching = false;
         Ok(rows)
     }
 
@@ -237,8 +243,13 @@ impl Postgresql {
         let (names, waits) = acknowledgers(&ctx.job);
         let value = settings::synchronous(&names, waits);
         self.commits_wait &= waits;
-        self.set_part(ctx, files, part, &value).await?;
         let query = format!("select current_setting('synchronous_standby_names') = {}", escape_literal(&value));
+        // A reload keeps every process of the server busy, and the first commits after a promotion would wait for it.
+        let is_written = files.generated("role.conf") == part.text(ctx.job.node.0, &value);
+        if is_written && !files.clean_auto_conf(&ctx.job.database).await? && self.ask(files, &query).await?.is_true(0) {
+            return Ok(());
+        }
+        self.set_part(ctx, files, part, &value).await?;
         self.until(files, &query, ANSWER_WAIT, "reload its configuration").await.map(drop)
     }
 
@@ -294,8 +305,10 @@ impl Postgresql {
 
     async fn launch(&mut self, files: &Files, options: &[&str]) -> DriverResult<()> {
         self.is_down = false;
+        self.is_launching = true;
         self.is_hung = false;
         self.frozen = None;
+        self.identified = None;
         self.session = None;
         self.closed = None;
         self.idle_since = None;
@@ -462,6 +475,20 @@ impl Postgresql {
         format!("{} application_name='{name}'", files.connection(ctx, source))
     }
 
+    /// The position of a standby that has just reported these offsets, as received and as replayed. The question needs
+    /// a new server process, and its answer changes only with them.
+    async fn position_at(&mut self, files: &Files, offsets: [Option<u64>; 2]) -> DriverResult<Position> {
+        if let Some((_, position)) = self.identified.filter(|(known, _)| *known == offsets) {
+            return Ok(position);
+        }
+        let position = identify(files).await?;
+        // Otherwise the replay may have reached another timeline between the two questions.
+        let [received, replayed] = offsets;
+        let is_at_rest = received <= replayed && replayed == Some(position.offset);
+        self.identified = is_at_rest.then_some((offsets, position));
+        Ok(position)
+    }
+
     async fn see(&mut self, ctx: &Context, files: &Files) -> DriverResult<ServerObservation> {
         let rows = self.query_within(files, LOOK, ANSWER_WAIT).await?;
         let (own, followers) = rows.split_first().ok_or("the server returned no row")?;
@@ -489,7 +516,7 @@ impl Postgresql {
                 let position = match (self.frozen, own.number(2)) {
                     (Some((position, _)), _) => position,
                     (None, Some(timeline)) => Position { timeline, offset },
-                    (None, None) => identify(files).await?,
+                    (None, None) => self.position_at(files, [own.lsn(10), own.lsn(8)]).await?,
                 };
                 let source = if let ConfiguredRole::Follows(node) = part { Some(node) } else { None };
                 State::Standby { position, is_complete: true, receives_from: own.number(2).and(source) }
@@ -601,6 +628,7 @@ impl Server for Postgresql {
         let files = self.files(&ctx.job.database).await?;
         let begun = Instant::now();
         self.keep_house(ctx, &files);
+        self.early_query.take_if(|query| !query.is_for(&ctx.job));
         ctx.note_version(ServerVersion(vec![files.layout.version]));
         while !self.is_down && !self.archives {
             if files.is_starting() {
@@ -610,6 +638,11 @@ impl Server for Postgresql {
                 Ok(seen) => return Ok(seen),
                 Err(why) => why,
             };
+            // A server that was started a moment ago has not written its PID file yet. systemctl would take longer.
+            if begun.elapsed() < SLOW_POLL && self.is_launching && unit::exists(&files.unit) {
+                sleep(POLL).await;
+                continue;
+            }
             self.is_down = !unit::is_active(&files.unit).await?;
             if !self.is_down && begun.elapsed() >= ANSWER_WAIT {
                 return Err(why);
@@ -625,6 +658,7 @@ impl Server for Postgresql {
         self.has_own_limits = false;
         self.accounts = None;
         self.known_term = None;
+        self.early_query = None;
     }
 
     fn has_left_standby(&self) -> bool {
@@ -682,7 +716,10 @@ impl Server for Postgresql {
             self.frozen = Some((position, position.offset));
             return Ok(position);
         }
-        self.set_part(ctx, &files, ConfiguredRole::Frozen, "").await?;
+        // A server that has just started needs no reload.
+        if files.part() != ConfiguredRole::Frozen || !self.ask(&files, REPLAY).await?.is_true(0) {
+            self.set_part(ctx, &files, ConfiguredRole::Frozen, "").await?;
+        }
         self.ask(&files, "select pg_wal_replay_resume()").await?;
         let mut last = None;
         let mut unchanged = 0;
@@ -693,7 +730,7 @@ impl Server for Postgresql {
             unchanged = if replayed == last { unchanged + 1 } else { 0 };
             // After a restart nothing counts as received. The rest can also be half a record, which is never replayed.
             if received <= replayed || unchanged == 3 {
-                let mut position = identify(&files).await?;
+                let mut position = self.position_at(&files, [received, replayed]).await?;
                 position.offset = position.offset.max(received.unwrap_or_default());
                 self.frozen = Some((position, replayed.unwrap_or_default()));
                 return Ok(position);
@@ -704,10 +741,22 @@ impl Server for Postgresql {
         }
     }
 
+    async fn prepare_following(&mut self, ctx: &Context, source: &NodeName) {
+        self.early_query.take_if(|query| !query.is_for(&ctx.job));
+        let Ok(files) = self.files(&ctx.job.database).await else { return };
+        if self.early_query.is_none() && files.part() == ConfiguredRole::Frozen {
+            self.early_query = Some(EarlyQuery::start(ctx, files, source));
+        }
+    }
+
     async fn follow(&mut self, ctx: &Context, source: &NodeName) -> DriverResult<FollowAbility> {
         let files = self.files(&ctx.job.database).await?;
         let own = self.history(ctx, &files).await?;
-        let theirs = match files.ask_source(ctx, source).await {
+        let answer = match self.early_query.take().filter(|query| query.is_for(&ctx.job)) {
+            Some(query) => query.answer().await,
+            None => files.ask_source(ctx, source).await,
+        };
+        let theirs = match answer {
             Ok(theirs) => theirs,
             Err(why) => return Ok(FollowAbility::Later(why)),
         };
@@ -751,6 +800,7 @@ impl Server for Postgresql {
 
     async fn rewind(&mut self, ctx: &Context, source: &NodeName, folder: &Folder) -> DriverResult<()> {
         let files = self.files(&ctx.job.database).await?;
+        self.early_query = None;
         let own = self.history(ctx, &files).await?;
         let theirs = files.ask_source(ctx, source).await?;
         // After a restartpoint, the stop records the exact end of the log, which `pg_rewind` reads.

@@ -83,6 +83,10 @@ impl Postgresql {
         self.frozen = None;
         self.closed = None;
         self.session = None;
+        if was_primary {
+            // systemd sends the same signal, but only when systemctl has started.
+            files.interrupt();
+        }
         let archiving = async {
             end_senders(&files).await;
             if !leaves_archiver {

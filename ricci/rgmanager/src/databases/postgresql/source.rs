@@ -7,9 +7,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use engine::database::{Job, Role};
 use model::ids::NodeName;
 use node::databases::postgresql::VERSION_MIN;
 use node::databases::{beside, entries, unused_beside};
+use tokio::task::JoinSet;
 
 use super::files::{Files, word};
 use super::history::{self, History, SourceReport};
@@ -34,6 +36,34 @@ pub(super) const PROMOTIONS: &str =
 pub(super) fn progress(line: &str) -> Option<(u64, u64)> {
     let (done, total) = line.split_once(" kB")?.0.trim().split_once('/')?;
     Some((done.parse::<u64>().ok()?.checked_mul(1024)?, total.parse::<u64>().ok()?.checked_mul(1024)?))
+}
+
+/// `Files::ask_source`, begun while this copy starts or replays its log. After a promotion, commits wait for its answer.
+/// The answer stays valid during the term, as long as this copy receives nothing.
+pub(super) struct EarlyQuery {
+    term: u64,
+    source: NodeName,
+    task: JoinSet<DriverResult<SourceReport>>,
+}
+
+impl EarlyQuery {
+    pub(super) fn start(ctx: &Context, files: Files, source: &NodeName) -> Self {
+        let mut query = Self { term: ctx.job.term, source: source.clone(), task: JoinSet::new() };
+        let (ctx, source) = (ctx.clone(), source.clone());
+        query.task.spawn(async move {
+            files.write_password(&ctx)?;
+            files.ask_source(&ctx, &source).await
+        });
+        query
+    }
+
+    pub(super) fn is_for(&self, job: &Job) -> bool {
+        job.term == self.term && matches!(&job.role, Role::Standby { source: Some(node), .. } if *node == self.source)
+    }
+
+    pub(super) async fn answer(mut self) -> DriverResult<SourceReport> {
+        self.task.join_next().await.and_then(Result::ok).unwrap_or_else(|| Err("the query was canceled".into()))
+    }
 }
 
 impl Files {
