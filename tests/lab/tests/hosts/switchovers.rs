@@ -1,5 +1,7 @@
 //! A switchover prepares first: it waits for the replica, lets open transactions end, and leaves no PgBouncer paused.
 
+use std::time::{Duration, Instant, SystemTime};
+
 use anyhow::{Result, ensure};
 use lab::cluster::{Cluster, SERVICE_ADDRESS};
 use lab::database::{DatabaseCluster, Dialect, MARIADB, PASSWORD, POSTGRESQL, USER, postgresql_program, query};
@@ -34,7 +36,7 @@ fn primary_serves_while_its_replica_is_behind_and_the_move_is_refused_in_the_end
     db.sh(replica, &format!("{SIGNAL_REPLAY} STOP"))?;
     let mut request = db.begin(primary, &format!("clusvcadm -r db -m node{replica}"))?;
     wait_output(&db, primary, "clustat --why db", &format!("waiting for the replica on node{replica} to catch up"))?;
-    writer.wait_commit(std::time::SystemTime::now(), db.limit)?;
+    writer.wait_commit(SystemTime::now(), db.limit)?;
     db.sh(replica, &format!("{SIGNAL_REPLAY} CONT"))?;
     ensure!(request.wait(db.limit)?.success() && db.healthy()? == replica, "the primary did not move");
     db.verify(writer).map(drop)
@@ -185,4 +187,36 @@ fn pgbouncer_is_resumed_with_an_unused_wildcard_entry_after_its_removal_and_afte
     wait_answers()?;
     db.sh(primary, "systemctl stop rgmanager")?;
     wait_answers()
+}
+
+#[test]
+fn pgbouncer_that_hangs_is_left_out_before_any_other_is_paused() -> Result<()> {
+    /// rgmanager waits this long for a login.
+    const LOGIN_WAIT: Duration = Duration::from_secs(3);
+    let hosts = lab::LabOptions::hosts(2).with_archives(&["pgbouncer"])?;
+    let db = backups::boot(2, |_| hosts)?;
+    let primary = db.healthy()?;
+    let replica = 3 - primary;
+    install_pgbouncer(&db.cluster.lab, replica)?;
+    let outside = PgBouncer::start(&db.cluster.lab)?;
+    let address = Endpoint::Client.address().to_string();
+    for host in [&address, "localhost"] {
+        ccs(&db, 1, &format!("--addpooler db {}", PgBouncer::ccs_options(host)))?;
+    }
+    let writer = db.writer()?;
+    db.sh(replica, "systemctl kill -s STOP pgbouncer")?;
+
+    let begun = Instant::now();
+    let mut request = db.begin(primary, "clusvcadm -r db")?;
+    db.explained(wait_for("the pause", db.limit, || outside.log().contains("PAUSE").then_some(())))?;
+    ensure!(begun.elapsed() >= LOGIN_WAIT, "its clients had to wait for the other PgBouncer:\n{}", outside.log());
+    ensure!(request.wait(db.limit)?.success() && db.healthy()? == replica, "the primary did not move");
+    let wait_answer = |pooler: &str| {
+        let login = format!("host={pooler} port=6432 user={USER} password={PASSWORD}");
+        wait_output(&db, replica, &format!("timeout 5 psql -XAt '{login}' -c 'select 6 * 7'"), "42")
+    };
+    wait_answer(&address)?;
+    db.sh(replica, "systemctl kill -s CONT pgbouncer")?;
+    wait_answer("localhost")?;
+    db.verify(writer).map(drop)
 }
