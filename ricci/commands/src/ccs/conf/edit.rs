@@ -7,6 +7,7 @@ use model::agents::mapping;
 use model::conf::edit::{
     AttributeChanges, Attributes, DomainNodeSpec, DomainSpec, InstanceSpec, MethodSpec, ServiceSpec,
 };
+use model::conf::services::overlap::DRAIN;
 use model::conf::{Document, Edit, ElementId, apply, new_document};
 use model::ids::{ConfVersion, DomainName, NodeId, NodeName, ServiceName};
 
@@ -460,7 +461,13 @@ fn set_service(document: &mut Document, name: &str, words: &[&str]) -> Result<()
     if attributes.contains_key("name") {
         return Err(CcsError::usage("--setservice does not change the name; use --renameservice"));
     }
-    Ok(apply(document, &Edit::SetService { name: ServiceName::parse(name), attributes, resources: None })?)
+    let name = ServiceName::parse(name);
+    let database = find(document, "/cluster/rm/service", name.bare())
+        .and_then(|id| document.children_named(id, "database").next());
+    if database.is_some() && attributes.get(DRAIN).and_then(Option::as_deref).is_some_and(|time| !time.is_empty()) {
+        return Err(CcsError::usage("--setservice does not change the drain time of a database; use --setdatabase"));
+    }
+    Ok(apply(document, &Edit::SetService { name, attributes, resources: None })?)
 }
 
 fn remove_service(document: &mut Document, kind: &str, name: &str) -> Result<(), CcsError> {
