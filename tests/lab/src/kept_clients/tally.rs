@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::Deserialize;
 
@@ -57,6 +57,8 @@ pub struct Tally {
     pub stuck: usize,
     /// The longest time for which a worker had no successful request. Without a fault, it is about 0.2 s.
     pub longest_wait: Duration,
+    /// When the last worker had a successful request again, after its longest wait. `None`: a worker is stuck.
+    pub resumed: Option<SystemTime>,
 }
 
 impl Tally {
@@ -66,7 +68,8 @@ impl Tally {
         let mut tally = Self { workers, ..Self::default() };
         let mut last_success_s = vec![start_s; workers];
         let mut recovered = BTreeSet::new();
-        let mut longest_s = 0.0_f64;
+        // The length and the end of each worker's longest wait.
+        let mut waits_s = vec![(0.0, start_s); workers];
         for request in requests.iter().filter(|request| request.ended_s >= start_s) {
             tally.requests += 1;
             if let Some(error) = &request.error {
@@ -74,21 +77,27 @@ impl Tally {
                 tally.errors.insert(error.clone());
                 continue;
             }
-            longest_s = longest_s.max(request.ended_s - last_success_s[request.worker]);
+            let wait_s = request.ended_s - last_success_s[request.worker];
+            if wait_s > waits_s[request.worker].0 {
+                waits_s[request.worker] = (wait_s, request.ended_s);
+            }
             last_success_s[request.worker] = request.ended_s;
             if recovery.is_met_by(request) {
                 recovered.insert(request.worker);
             }
         }
         tally.stuck = workers - recovered.len();
-        let longest_s = last_success_s.iter().map(|last_s| end_s - last_s).fold(longest_s, f64::max);
-        Self { longest_wait: Duration::from_secs_f64(longest_s), ..tally }
+        let unfinished_s = last_success_s.iter().map(|last_s| end_s - last_s);
+        let longest_s = waits_s.iter().map(|wait| wait.0).chain(unfinished_s).fold(0.0, f64::max);
+        let resumed_s = waits_s.iter().map(|wait| wait.1).reduce(f64::max).filter(|_| tally.stuck == 0);
+        let resumed = resumed_s.map(|seconds| UNIX_EPOCH + Duration::from_secs_f64(seconds));
+        Self { longest_wait: Duration::from_secs_f64(longest_s), resumed, ..tally }
     }
 }
 
 impl fmt::Display for Tally {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { requests, failed, errors, workers, stuck, longest_wait } = self;
+        let Self { requests, failed, errors, workers, stuck, longest_wait, .. } = self;
         write!(out, "{failed} of {requests} requests failed, {stuck} of {workers} workers are stuck, ")?;
         write!(out, "longest wait {longest_wait:.2?}")?;
         errors.iter().try_for_each(|error| write!(out, "\n    {error}"))
@@ -97,8 +106,6 @@ impl fmt::Display for Tally {
 
 #[cfg(test)]
 mod tests {
-    use std::time::UNIX_EPOCH;
-
     use super::*;
 
     fn request(worker: usize, sent_s: f64, ended_s: f64, result: Result<&str, &str>) -> Request {
@@ -119,12 +126,21 @@ mod tests {
         let recovery = Recovery { since: UNIX_EPOCH + Duration::from_secs(15), server: None };
         let count = |end_s, recovery| Tally::count(&Vec::from_iter(&requests), 4, (10.0, end_s), &recovery);
         let errors = ["reset".to_owned()].into();
-        let wanted =
-            Tally { requests: 5, failed: 1, errors, workers: 4, stuck: 2, longest_wait: Duration::from_secs(7) };
+        let longest_wait = Duration::from_secs(7);
+        let wanted = Tally { requests: 5, failed: 1, errors, workers: 4, stuck: 2, longest_wait, resumed: None };
         assert_eq!(count(18.0, recovery.clone()), wanted);
         assert_eq!(
             count(30.0, recovery.on_host(2)),
             Tally { stuck: 3, longest_wait: Duration::from_secs(18), ..wanted }
         );
+    }
+
+    #[test]
+    fn client_has_resumed_when_the_longest_wait_of_its_last_worker_has_ended() {
+        let ends = [(0, 11.0), (1, 11.0), (0, 16.0), (1, 17.0), (0, 18.0), (1, 19.0)];
+        let requests = ends.map(|(worker, ended_s)| request(worker, ended_s - 0.5, ended_s, Ok("node2")));
+        let recovery = Recovery { since: UNIX_EPOCH + Duration::from_secs(15), server: None };
+        let tally = Tally::count(&Vec::from_iter(&requests), 2, (10.0, 19.0), &recovery);
+        assert_eq!(tally.resumed, Some(UNIX_EPOCH + Duration::from_secs(17)));
     }
 }

@@ -75,9 +75,9 @@ impl WaitingConnections {
     /// A connection that has ended is a failed request, and any other one is a stuck worker.
     pub fn tally(&self, failure: SystemTime) -> Tally {
         let (workers, stuck) = (self.streams.len(), self.still_waiting());
-        let last = self.shared.ends().last().copied().filter(|_| stuck == 0).unwrap_or_else(SystemTime::now);
-        let longest_wait = last.duration_since(failure).unwrap_or_default();
-        Tally { requests: workers, failed: workers - stuck, workers, stuck, longest_wait, ..Tally::default() }
+        let resumed = self.shared.ends().last().copied().filter(|_| stuck == 0);
+        let longest_wait = resumed.unwrap_or_else(SystemTime::now).duration_since(failure).unwrap_or_default();
+        Tally { requests: workers, failed: workers - stuck, workers, stuck, longest_wait, resumed, ..Tally::default() }
     }
 }
 

@@ -10,7 +10,7 @@ use lab::cluster::SERVICE_ADDRESS;
 use lab::kept_clients::{
     APPLICATION_UNIT, Client, Driver, KeptClients, PgBouncer, Recovery, Tally, WaitingConnections,
 };
-use lab::{Lab, LabOptions};
+use lab::{Lab, LabOptions, epoch_s};
 
 use crate::phases::spread;
 
@@ -95,20 +95,31 @@ pub(crate) struct ClientTable {
     rows: Vec<ClientRow>,
 }
 
+#[derive(Default)]
 struct ClientRow {
     /// The fault and the cluster manager.
     title: String,
     client: &'static str,
     runs: Vec<Tally>,
+    /// Seconds from the first success of a new connection until all workers had one, in the runs without a stuck one.
+    delays: Vec<f64>,
 }
 
 impl ClientTable {
     pub(crate) fn add(&mut self, title: &str, figures: Figures) {
+        self.add_outage(title, figures, None);
+    }
+
+    /// `served`: when a new connection worked again.
+    pub(crate) fn add_outage(&mut self, title: &str, figures: Figures, served: Option<SystemTime>) {
         for (client, tally) in figures {
-            match self.rows.iter_mut().find(|row| row.title == title && row.client == client) {
-                Some(row) => row.runs.push(tally),
-                None => self.rows.push(ClientRow { title: title.to_owned(), client, runs: vec![tally] }),
-            }
+            let known = self.rows.iter().position(|row| row.title == title && row.client == client);
+            let row = match known {
+                Some(index) => &mut self.rows[index],
+                None => self.rows.push_mut(ClientRow { title: title.to_owned(), client, ..ClientRow::default() }),
+            };
+            row.delays.extend(tally.resumed.zip(served).map(|(resumed, served)| epoch_s(resumed) - epoch_s(served)));
+            row.runs.push(tally);
         }
     }
 
@@ -118,15 +129,16 @@ impl ClientTable {
         }
         println!("\nClients that keep their connections; sums of all runs. The longest wait is the time in which a");
         println!("worker had no successful request: about 0.2 s without a fault, and a lower bound if one is stuck.");
-        println!("{:<26} {:>16} {:>16}   longest wait, min / median / max", "", "failed requests", "stuck workers");
+        println!("The delay is the time from the first success of a new connection until all workers had one.");
+        println!("{:<26} {:>16} {:>16}   {:<26} delay", "", "failed requests", "stuck workers", "longest wait");
         for rows in self.rows.chunk_by(|row, next| row.title == next.title) {
             println!("{}", rows[0].title);
-            for ClientRow { client, runs, .. } in rows {
+            for ClientRow { client, runs, delays, .. } in rows {
                 let sum = |figure: fn(&Tally) -> usize| runs.iter().map(figure).sum::<usize>();
                 let failed = format!("{} of {}", sum(|run| run.failed), sum(|run| run.requests));
                 let stuck = format!("{} of {}", sum(|run| run.stuck), sum(|run| run.workers));
                 let waits = spread(runs.iter().map(|run| run.longest_wait.as_secs_f64()).collect());
-                println!("  {client:<24} {failed:>16} {stuck:>16}   {waits}");
+                println!("  {client:<24} {failed:>16} {stuck:>16}   {waits:<26} {}", spread(delays.clone()));
             }
         }
     }

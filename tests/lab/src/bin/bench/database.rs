@@ -246,8 +246,9 @@ fn take_turns<'a>(
         for &fault in &wanted.fault {
             for (((name, suite), writer), (_, times)) in suites.iter().zip(&writers).zip(&mut columns) {
                 let turn = format!("run {run} of {name}, {}", fault.text());
-                let (rows, figures) = fail(suite.as_ref(), writer, fault, wanted).context(turn.clone())?;
-                clients.add(&format!("{}: {name}", fault.text()), figures);
+                let Outage { rows, figures, commit } =
+                    fail(suite.as_ref(), writer, fault, wanted).context(turn.clone())?;
+                clients.add_outage(&format!("{}: {name}", fault.text()), figures, Some(commit));
                 println!("  {turn}: {:.3}", rows[0].1);
                 for (row, seconds) in rows {
                     times.entry(row).or_default().push(seconds);
@@ -282,13 +283,16 @@ fn fill(suite: &dyn Suite, wanted: &DatabaseOptions) -> Result<Writer> {
     Ok(writer)
 }
 
-/// Returns the seconds for the rows of this fault, first those without a commit, and the figures of the kept clients.
-fn fail(
-    suite: &dyn Suite,
-    writer: &Writer,
-    fault: DatabaseFault,
-    wanted: &DatabaseOptions,
-) -> Result<(Vec<(&'static str, f64)>, Figures)> {
+/// The results of one fault.
+struct Outage {
+    /// The seconds for the rows of this fault, first those without a commit.
+    rows: Vec<(&'static str, f64)>,
+    figures: Figures,
+    /// The writer's first commit afterwards.
+    commit: SystemTime,
+}
+
+fn fail(suite: &dyn Suite, writer: &Writer, fault: DatabaseFault, wanted: &DatabaseOptions) -> Result<Outage> {
     let (lab, (primary, standby)) = (suite.lab(), suite.settled()?);
     let victim = if fault == DatabaseFault::Standby { standby } else { primary };
     suite.wait_watched(victim)?;
@@ -320,7 +324,7 @@ fn fail(
         rows.push((RETURN, returned.as_secs_f64()));
         rows.extend(PHASES.into_iter().zip(suite.phases(victim, since, commit)?));
     }
-    Ok((rows, figures))
+    Ok(Outage { rows, figures, commit })
 }
 
 /// Returns the time from the boot of the host until the cluster is whole.

@@ -142,8 +142,8 @@ fn repeat<'a>(
                 if wanted.each {
                     println!("  run {number} of {name}: {}", phases::line(&run));
                 }
+                clients.add_outage(name, figures, Some(run.answered));
                 table.runs.push(run);
-                clients.add(name, figures);
             }
         }
     }

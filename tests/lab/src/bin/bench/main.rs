@@ -8,6 +8,7 @@
 mod application;
 mod clients;
 mod commands;
+mod connections;
 mod database;
 mod detect;
 mod failover;
@@ -56,6 +57,8 @@ enum Benchmark {
         #[command(flatten)]
         releases: releases::Releases,
     },
+    /// The processor time that the reports of open connections cost.
+    Connections(Count),
     /// Wall time of `clustat`, beside that of other suites' commands.
     Commands(commands::CommandsOptions),
     /// Takes one series of times, on the host where it is started.
@@ -116,6 +119,7 @@ fn main() -> Result<()> {
             println!("{}", load());
             Ok(())
         }
+        Benchmark::Connections(Count { runs }) => connections::measure(runs),
         Benchmark::Commands(wanted) => {
             commands::measure(&wanted)?;
             println!("{}", load());

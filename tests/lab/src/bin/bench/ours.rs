@@ -145,7 +145,8 @@ fn cut(
     let fenced = (fence_begins + fence_took / 1000.0).min(fence_known);
     let address = AgentRun::find(&here, "ip:")?;
     let web = if wanted.always_ready { None } else { Some(AgentRun::find(&here, "apache:")?) };
-    let answer = epoch_s(answer.ended) - epoch_s(moment);
+    let answered = answer.ended;
+    let answer = epoch_s(answered) - epoch_s(moment);
     let at = |text: &str| must(&logs, text, "the survivors");
     let known = at(&format!("{name} stopped responding"))?;
     let decided = at(&format!("Fencing {name} from"))?;
@@ -169,6 +170,7 @@ fn cut(
         address_up: address.ends,
         web_begins: web.map_or(address.ends, |web| web.begins),
         answer,
+        answered,
         details,
     };
     ensure!(run.fenced <= run.address_begins, "started before the fence agent had ended: {run:?}");

@@ -453,6 +453,7 @@ fn cut(lab: &Lab, poller: &HttpPoller, owner: usize, layout: Layout, fault: Faul
         address_up: at(address_up)?,
         web_begins: at(web_begins)?,
         answer: epoch_s(answer.ended) - epoch_s(moment),
+        answered: answer.ended,
         details: Vec::new(),
     })
 }

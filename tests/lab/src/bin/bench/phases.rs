@@ -54,6 +54,8 @@ pub(crate) struct Failover {
     pub(crate) web_begins: f64,
     /// → the client gets a page. The agent of the web server may still be at work.
     pub(crate) answer: f64,
+    /// The moment of that page.
+    pub(crate) answered: SystemTime,
     /// Further times that only one of the two has, by name; gaps, not part of the sum.
     pub(crate) details: Vec<(&'static str, f64)>,
 }
