@@ -49,7 +49,8 @@ pub(super) struct EarlyQuery {
 impl EarlyQuery {
     pub(super) fn start(ctx: &Context, files: Files, source: &NodeName) -> Self {
         let mut query = Self { term: ctx.job.term, source: source.clone(), task: JoinSet::new() };
-        let (ctx, source) = (ctx.clone(), source.clone());
+        let ctx = ctx.clone();
+        let source = source.clone();
         query.task.spawn(async move {
             files.write_password(&ctx)?;
             files.ask_source(&ctx, &source).await
