@@ -244,14 +244,18 @@ fn settings_freeze_standby_rebuild_and_a_hanging_server_lose_no_commit() -> Resu
     (1..=3).try_for_each(|host| wait_answer(&db, host, "show max_connections;", "120"))?;
     ensure!(db.healthy()? == first && logged(&db, first, "has no replica") == 0, "{}", db.cluster.log(first));
 
-    // A setting with which the server cannot start stops only one standby.
+    // A setting with which the server cannot start is taken back, and stops no copy.
     let term = db.status(first).map(|status| status.term);
-    change(&mut db, POSTGRESQL.service(&setting("shared_preload_libraries", "missing")))?;
-    let failures = || logged(&db, first, "could not access file");
-    db.explained(wait_for("three failed starts", db.limit, || (failures() >= 3).then_some(())))?;
+    let settings = setting("max_connections", "120") + &setting("shared_preload_libraries", "missing");
+    change(&mut db, POSTGRESQL.service(&settings))?;
+    db.wait(first, "all copies to refuse the setting", |status| {
+        let mut figures = status.copies.iter().map(|copy| &copy.figures);
+        figures.all(|it| it.refused_settings.contains_key("shared_preload_libraries")).then_some(())
+    })?;
+    db.healthy()?;
     let status = db.status(first).context("no status")?;
     let streaming = status.copies.iter().filter(|copy| copy.role == CopyRole::Streaming).count();
-    ensure!(Some(status.term) == term && streaming == 1 && status.protection == Protection::TwoNodes, "{status:?}");
+    ensure!(Some(status.term) == term && streaming == 2 && status.protection == Protection::TwoNodes, "{status:?}");
     change(&mut db, POSTGRESQL.service(&setting("max_connections", "120")))?;
     db.healthy()?;
     // Without the setting, nothing needs a restart.
