@@ -100,7 +100,7 @@ pub enum Event {
     /// the last check, although none may count as lost yet.
     TargetsSeen { targets: Vec<TargetStatus>, silent: bool },
     /// The answer to `AddressTask::Probe`.
-    AddressesProbed { service: ServiceName, id: ProbeId, result: ProbeResult },
+    AddressesProbed { service: ServiceName, id: ProbeId, result: Box<ProbeResult> },
     /// Another node of this cluster has sent a claim with a valid signature.
     ClaimHeard { claim: HolderClaim },
     /// What `Action::SaveRoster` has saved on this node. One event per database, before `Booted`.

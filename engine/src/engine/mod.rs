@@ -377,8 +377,8 @@ impl Engine {
                 self.addresses.probe_soon(now);
                 self.handle_service_link(now, works, out);
             }
-            Event::AddressesProbed { service, id, result } => self.handle_probed(now, &service, id, result, out),
-            Event::ClaimHeard { claim } => self.handle_claim(now, claim, out),
+            Event::AddressesProbed { service, id, result } => self.handle_probed(now, &service, id, *result, out),
+            Event::ClaimHeard { claim } => self.handle_claim(now, &claim, out),
             Event::TargetsSeen { targets, silent } => self.connectivity.take_in(targets, silent),
             Event::LeaveRequested => self.departure.leave(),
             Event::ClusterStopRequested { powers_off } => self.request_cluster_stop(now, powers_off, out),

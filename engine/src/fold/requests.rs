@@ -143,6 +143,16 @@ impl ReplicatedState {
                 let text = sentence!("the service is {state}; wait until it finishes", state = record.state.name());
                 return refuse(ResultCode::TryAgain, text);
             }
+            Admission::Already(ResultCode::AlreadyRunning)
+                if let Some(owner) = self.silent_owner(record).filter(|_| conf.skips_fencing(service)) =>
+            {
+                let text = sentence!(
+                    "the service has not been recovered since {node} stopped responding; clustat --why says what it \
+                     waits for",
+                    node = node_name(conf, owner)
+                );
+                return refuse(ResultCode::TryAgain, text);
+            }
             Admission::Already(code) => return RequestDisposition::Already(code),
             Admission::Refused(obstacle) => return refuse(obstacle.code, obstacle.text),
         }

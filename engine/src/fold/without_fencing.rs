@@ -2,6 +2,7 @@
 //! owner that yields to a better claim.
 
 use model::conf::types::Conf;
+use model::feature::Feature;
 use model::ids::{Epoch, NodeId, ServiceName, Time};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
@@ -9,9 +10,11 @@ use model::status::{AddressReason, FactKind, FactSeverity, Reason};
 
 use crate::fold::step::{FoldEffects, Step};
 use crate::message::Hello;
-use crate::state::address_record::{AddressRecord, AddressReport, ReplacedOwner};
+use crate::state::address_record::{AddressRecord, AddressReport, NetworkReport, ReplacedOwner};
 use crate::state::record::{PlacementRound, ServiceRecord};
 use crate::state::replicated::ReplicatedState;
+
+const EARLIER_NEIGHBORS_MAX: usize = 3;
 
 impl ReplicatedState {
     /// A report of an earlier epoch may describe a time in which the service was moving.
@@ -32,9 +35,11 @@ impl ReplicatedState {
         let report = AddressReport {
             hears_owner: report.hears_owner.filter(|_| live_owner.is_some()),
             verdict: report.verdict.filter(|_| self.needs_verdicts(record)),
+            network: report.network.clone().filter(|_| self.supports(Feature::NetworkContact)),
             ..report.clone()
         };
         let Some(mut record) = self.services.get_mut(service) else { return };
+        let lacked_link = record.lacks_link(from);
         let addresses = &mut record.addresses;
         let links_before = addresses.links.clone();
         addresses.links.insert(from, addresses.link_after(from, &report));
@@ -46,18 +51,24 @@ impl ReplicatedState {
         }
         folded.intents_changed += u64::from(addresses.links != links_before);
         addresses.verdicts.extend(report.verdict.map(|verdict| (from, verdict)));
-        let lacked_carrier = addresses.carriers.insert(from, report.has_carrier) == Some(false);
+        addresses.carriers.insert(from, report.has_carrier);
+        if let Some(network) = report.network {
+            addresses.take_network_report(from, network);
+        }
+        let has_link = record.has_link(from);
         drop(record);
-        if lacked_carrier && report.has_carrier {
+        if lacked_link && has_link {
             self.note_better_node(conf, from, |configured| configured.name == *service);
         }
     }
 
     /// Other nodes may hold the addresses now, so the members probe again.
     pub(super) fn forget_verdicts(&mut self) {
-        for name in self.services.select(|_, record| !record.addresses.verdicts.is_empty()) {
+        let has_findings = |it: &AddressRecord| !it.verdicts.is_empty() || !it.contacts.is_empty();
+        for name in self.services.select(|_, record| has_findings(&record.addresses)) {
             if let Some(mut record) = self.services.get_mut(&name) {
                 record.addresses.verdicts.clear();
+                record.addresses.contacts.clear();
             }
         }
     }
@@ -68,6 +79,7 @@ impl ReplicatedState {
         for service in conf.services_without_fencing() {
             let Some(mut record) = self.services.get_mut(&service.name) else { continue };
             record.addresses.carriers.remove(&node);
+            record.addresses.is_doubtful = false;
             record.addresses.taken_from.take_if(|owner| owner.node == node);
             record.addresses.yielded_to.take_if(|winner| *winner == node);
         }
@@ -109,6 +121,20 @@ impl ReplicatedState {
     }
 }
 
+impl AddressRecord {
+    /// A node forgets its neighbors when its link is dead, just when the others need them.
+    fn take_network_report(&mut self, from: NodeId, NetworkReport { neighbors, contact, ends_doubt }: NetworkReport) {
+        if !neighbors.is_empty() {
+            let known = self.neighbors.entry(from).or_default();
+            let earlier = known.iter().filter(|it| !neighbors.contains(it)).take(EARLIER_NEIGHBORS_MAX);
+            *known = neighbors.iter().chain(earlier).copied().collect();
+        }
+        self.contacts.remove(&from);
+        self.contacts.extend(contact.map(|contact| (from, contact)));
+        self.is_doubtful &= !ends_doubt;
+    }
+}
+
 impl ServiceRecord {
     /// The service is recovered although its owner is not fenced. The verdicts stay, so that it starts at once.
     pub(super) fn replace_lost_owner(&mut self, step: &mut Step<'_>, on: NodeId, reason: Reason) {
@@ -129,6 +155,7 @@ impl ServiceRecord {
         let has_yielded = self.addresses.yielded_to.take().is_some();
         if step.conf.skips_fencing(step.service) && (has_yielded || self.last_owner != Some(on)) {
             self.addresses.generation = self.addresses.generation.saturating_add(1);
+            self.addresses.is_doubtful = self.addresses.verdicts.get(&on).is_some_and(|verdict| verdict.is_doubtful);
         }
     }
 

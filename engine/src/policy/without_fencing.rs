@@ -53,7 +53,7 @@ impl ServiceView<'_> {
             let cleared = self.state.cleared_nodes(self.record, &nodes)?;
             ranked.retain(|rank| cleared.contains(&rank.node));
         }
-        let is_connected = |rank: &Rank| !self.record.addresses.lacks_carrier(rank.node);
+        let is_connected = |rank: &Rank| !self.record.lacks_link(rank.node);
         if self.follows_carrier(service) && ranked.iter().any(is_connected) {
             ranked.retain(is_connected);
         }
@@ -75,7 +75,7 @@ impl ServiceView<'_> {
         all.iter().map(|rank| rank.node).filter(|node| kept.iter().all(|it| it.node != *node)).map(obstacle).collect()
     }
 
-    /// Moves the service from a node whose link is down, but only to one whose link works. This replaces the failure
+    /// Moves the service from a node whose link is down or dead, but only to one whose link works. This replaces the failure
     /// that `monitor_link` causes in other services, which would stop the only server.
     pub(super) fn leave_dead_link(
         &self,
@@ -83,20 +83,19 @@ impl ServiceView<'_> {
         owner: NodeId,
         load: &Load<'_>,
     ) -> Option<(Decision, Reason)> {
-        let addresses = &self.record.addresses;
-        if !addresses.lacks_carrier(owner)
+        if !self.record.lacks_link(owner)
             || !self.follows_carrier(service)
             || obstacle(self.state, self.conf, self.name, self.record).is_some()
         {
             return None;
         }
-        let to = self.ranked(service, load).into_iter().map(|rank| rank.node).find(|it| addresses.has_carrier(*it))?;
+        let to = self.ranked(service, load).into_iter().map(|rank| rank.node).find(|it| self.record.has_link(*it))?;
         self.move_to(service, to, AddressObstacle { node: owner, why: AddressReason::NoCarrier }.reason(self.conf))
     }
 
     /// Whether a voluntary move to the node must wait for its carrier.
     pub(super) fn awaits_carrier(&self, service: &Service, node: NodeId) -> bool {
-        service.skips_fencing && !self.record.addresses.has_carrier(node) && self.follows_carrier(service)
+        service.skips_fencing && !self.record.has_link(node) && self.follows_carrier(service)
     }
 
     /// A switch that reboots during announced network work takes the carrier with it.

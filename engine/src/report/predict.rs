@@ -458,14 +458,13 @@ impl<'a> Simulation<'a> {
             for node in self.state.members.keys().copied().collect::<Vec<_>>() {
                 let record = self.state.services.get(&service.name).filter(|it| self.state.needs_verdicts(it));
                 let Some(record) = record.filter(|it| !it.addresses.verdicts.contains_key(&node)) else { continue };
-                let targets = conf.targets_of(service);
-                let reaches_targets =
-                    targets.is_empty() || self.engine.connectivity.members.reaches(node, &targets) != Some(0);
+                // It would start the service as the last resort, but serve no client.
+                let present = self.engine.replicated().and_then(|state| state.services.get(&service.name));
+                let is_cut_off = present.is_some_and(|it| it.addresses.is_cut_off(node, it.owner));
                 let report = AddressReport {
-                    hardware: BTreeSet::new(),
-                    has_carrier: !record.addresses.lacks_carrier(node),
-                    hears_owner: None,
-                    verdict: Some(ProbeVerdict { holder: OutsideHolder::Silent, reaches_targets }),
+                    has_carrier: !record.addresses.lacks_carrier(node) && !is_cut_off,
+                    verdict: Some(ProbeVerdict { holder: OutsideHolder::Silent, is_ready: true, is_doubtful: false }),
+                    ..AddressReport::default()
                 };
                 let subject = (&service.name, record.epoch);
                 self.change(|state, conf, folded| state.fold_addresses(conf, node, subject, &report, folded));

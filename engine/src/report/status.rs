@@ -119,7 +119,7 @@ impl Engine {
                 .chain(self.fence_alarms(id))
                 .chain(self.domain_alarms(id))
                 .chain(self.conf_conflict_alarm(id))
-                .chain(self.hung_holder_alarms(id))
+                .chain(self.address_alarms(id))
                 .collect(),
             attributes: state.map(|state| state.attributes.all_of_node(&self.name_of(id))).unwrap_or_default(),
             // Filled in by the adapters.
@@ -320,6 +320,7 @@ impl Engine {
             last_owner: node(lost_owner.or(stuck_on).or(record.last_owner)),
             unstopped_on: node(stuck_on.or_else(|| self.unstopped_copy(name, record, has_copies))),
             lingers_on: node(record.copies.lingers_on()),
+            address_fault: self.address_fault(name, record),
             restarts: record.restarts.count,
             last_transition: record.last_transition,
             reason: match lost_owner {

@@ -27,6 +27,18 @@ impl AddressObstacle {
     }
 }
 
+impl ServiceRecord {
+    /// Whether a link of the addresses is down or dead on the member.
+    pub(crate) fn lacks_link(&self, node: NodeId) -> bool {
+        self.addresses.lacks_carrier(node) || self.addresses.is_cut_off(node, self.owner)
+    }
+
+    /// Whether the member has reported that its links work.
+    pub(crate) fn has_link(&self, node: NodeId) -> bool {
+        self.addresses.has_carrier(node) && !self.lacks_link(node)
+    }
+}
+
 impl ReplicatedState {
     /// Law 2: whether the service must not start, because a node that may run services is not fenced.
     pub(crate) fn awaits_fencing(&self, conf: &Conf, name: &ServiceName) -> bool {
@@ -44,6 +56,12 @@ impl ReplicatedState {
         let is_off = record.state == ServiceState::Disabled && record.order.is_none();
         let is_on_member = record.owner.is_some_and(|owner| self.members.contains_key(&owner));
         !is_off && !is_on_member && !self.possible_holders(record).is_empty()
+    }
+
+    /// The lost owner of a service, unless a member has found that it still holds the addresses.
+    pub(crate) fn silent_owner(&self, record: &ServiceRecord) -> Option<NodeId> {
+        let owner = record.owner.filter(|owner| self.lost.contains_key(owner))?;
+        record.addresses.verdicts.values().all(|it| it.holder != OutsideHolder::Answers(owner)).then_some(owner)
     }
 
     /// Why a service without fencing cannot start on this member now.
@@ -65,7 +83,7 @@ impl ReplicatedState {
             return None;
         } else if addresses.lacks_carrier(on) {
             AddressReason::NoCarrier
-        } else if !verdict.reaches_targets && was_elsewhere {
+        } else if !verdict.is_ready && was_elsewhere {
             AddressReason::NoTargets
         } else if addresses.links.get(&on).is_some_and(|link| link.hears_owner == Some(false)) {
             AddressReason::OwnerNotHeard

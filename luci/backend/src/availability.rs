@@ -488,6 +488,7 @@ mod tests {
             last_owner: None,
             unstopped_on: None,
             lingers_on: None,
+            address_fault: None,
             restarts: 0,
             last_transition: Some(Time(changed)),
             reason: Reason::Autostart,

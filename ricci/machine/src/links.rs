@@ -12,16 +12,41 @@ const STACK_MAX: usize = 8;
 /// How container managers name their end of a veth.
 const GUEST_PORTS: [&str; 4] = ["veth", "vnet", "vb-", "lxc"];
 
-/// The links that have such an address.
-fn links_with(is_wanted: impl Fn(&OwnAddress) -> bool) -> io::Result<Vec<Link>> {
-    let indexes: Vec<u32> = netlink::addresses()?.into_iter().filter(is_wanted).map(|own| own.index).collect();
-    if indexes.is_empty() {
-        return Ok(Vec::new());
+/// The addresses and links of this node at one moment.
+#[derive(Debug, Default)]
+pub struct LinkTable {
+    pub addresses: Vec<OwnAddress>,
+    pub links: Vec<Link>,
+}
+
+impl LinkTable {
+    pub fn read() -> io::Result<Self> {
+        Ok(Self { addresses: netlink::addresses()?, links: netlink::links()? })
     }
-    let all = netlink::links()?;
-    let mut found: Vec<Link> = all.iter().filter(|link| indexes.contains(&link.index)).cloned().collect();
-    found.iter_mut().filter(|link| has_lost_uplinks(link, &all, STACK_MAX)).for_each(Link::cut_off);
-    Ok(found)
+
+    /// The links that have such an address.
+    pub fn with(&self, is_wanted: impl Fn(&OwnAddress) -> bool) -> Vec<Link> {
+        self.select(|link| self.addresses.iter().any(|own| own.index == link.index && is_wanted(own)))
+    }
+
+    fn select(&self, is_wanted: impl Fn(&Link) -> bool) -> Vec<Link> {
+        let mut found: Vec<Link> = self.links.iter().filter(|link| is_wanted(link)).cloned().collect();
+        found.iter_mut().filter(|link| has_lost_uplinks(link, &self.links, STACK_MAX)).for_each(Link::cut_off);
+        found
+    }
+
+    /// The Ethernet link on which this node has the address, or would get it. `name`: the link that cluster.conf names.
+    pub fn locate(&self, address: IpAddr, name: Option<&str>) -> Option<Link> {
+        let mut found = self.with(|own| own.address == address);
+        // The name can end with a label.
+        if let Some(name) = name.and_then(|name| name.split(':').next()) {
+            found = self.select(|link| link.name == name);
+        } else if !found.iter().any(Link::has_neighbours) {
+            found = self.with(|own| own.is_in_subnet(address));
+        }
+        found.retain(|link| link.is_ethernet() && link.has_neighbours());
+        found.into_iter().min_by_key(|link| !link.works())
+    }
 }
 
 /// A bridge keeps its carrier while any port has one, such as that of a guest. So does a VLAN on it.
@@ -47,28 +72,17 @@ fn is_uplink(port: &Link) -> bool {
 /// Finds the link that has an address, preferring a working link if there are several. `None`: the address is not on
 /// this node.
 pub fn find(address: IpAddr) -> io::Result<Option<Link>> {
-    Ok(links_with(|own| own.address == address)?.into_iter().min_by_key(|link| !link.works()))
+    Ok(LinkTable::read()?.with(|own| own.address == address).into_iter().min_by_key(|link| !link.works()))
 }
 
 /// The link with this name.
 pub fn named(name: &str) -> io::Result<Option<Link>> {
-    let all = netlink::links()?;
-    let mut found = all.iter().find(|link| link.name == name).cloned();
-    found.iter_mut().filter(|link| has_lost_uplinks(link, &all, STACK_MAX)).for_each(Link::cut_off);
-    Ok(found)
+    Ok(LinkTable::read()?.select(|link| link.name == name).pop())
 }
 
-/// The Ethernet link on which this node has the address, or would get it. `name`: the link that cluster.conf names.
+/// See [`LinkTable::locate`].
 pub fn locate(address: IpAddr, name: Option<&str>) -> io::Result<Option<Link>> {
-    let mut found = links_with(|own| own.address == address)?;
-    // The name can end with a label.
-    if let Some(name) = name.and_then(|name| name.split(':').next()) {
-        found = Vec::from_iter(named(name)?);
-    } else if !found.iter().any(Link::has_neighbours) {
-        found = links_with(|own| own.is_in_subnet(address))?;
-    }
-    found.retain(|link| link.is_ethernet() && link.has_neighbours());
-    Ok(found.into_iter().min_by_key(|link| !link.works()))
+    Ok(LinkTable::read()?.locate(address, name))
 }
 
 /// The fault that `monitor_link` reports. `None`: there is no fault, or the kernel query failed.
@@ -88,7 +102,10 @@ pub fn fault(address: IpAddr) -> Option<String> {
 /// Whether this node can serve these addresses: every link whose subnet contains one of them must be up. A node with no
 /// such link passes.
 pub fn serve(addresses: &[IpAddr]) -> io::Result<bool> {
-    Ok(links_with(|own| addresses.iter().any(|&address| own.is_in_subnet(address)))?.iter().all(Link::works))
+    Ok(LinkTable::read()?
+        .with(|own| addresses.iter().any(|&address| own.is_in_subnet(address)))
+        .iter()
+        .all(Link::works))
 }
 
 #[cfg(test)]

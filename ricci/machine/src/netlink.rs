@@ -5,6 +5,7 @@
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::OwnedFd;
+use std::time::Duration;
 
 use model::conf::services::addresses::is_in_subnet;
 use rustix::net::netlink::SocketAddrNetlink;
@@ -21,6 +22,7 @@ const RTM_GETADDR: u16 = 22;
 const RTM_NEWROUTE: u16 = 24;
 const RTM_DELROUTE: u16 = 25;
 pub const RTM_GETROUTE: u16 = 26;
+const RTM_GETNEIGH: u16 = 30;
 const NLMSG_ERROR: u16 = 2;
 const NLMSG_DONE: u16 = 3;
 /// NLM_F_REQUEST; with NLM_F_DUMP; with NLM_F_ACK; with that and NLM_F_CREATE | NLM_F_EXCL.
@@ -55,6 +57,14 @@ pub const DATAGRAM_MAX: usize = 32 * 1024;
 /// Sizes of the fixed parts of address and link messages. A request with zeros in them selects everything.
 const ADDRESS_BODY: usize = 8;
 const LINK_BODY: usize = 16;
+const NEIGHBOR_BODY: usize = 12;
+const NDA_DST: u16 = 1;
+const NDA_LLADDR: u16 = 2;
+const NDA_CACHEINFO: u16 = 3;
+/// NUD_REACHABLE, NUD_STALE, NUD_DELAY and NUD_PROBE.
+const NUD_LEARNED: u16 = 0x1e;
+/// The unit of `nda_cacheinfo`.
+const TICK: Duration = Duration::from_millis(10);
 
 /// An address of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,9 +82,7 @@ impl OwnAddress {
     /// both attributes name it.
     pub fn read(body: &[u8]) -> Option<Self> {
         let value = |wanted| attributes(body, ADDRESS_BODY).find(|(kind, _)| *kind == wanted).map(|(_, value)| value);
-        let bytes = value(IFA_LOCAL).or_else(|| value(IFA_ADDRESS))?;
-        let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
-        let address = v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()?;
+        let address = read_address(value(IFA_LOCAL).or_else(|| value(IFA_ADDRESS))?)?;
         let is_secondary = address.is_ipv4() && body.get(2)? & IFA_F_SECONDARY != 0;
         Some(Self { address, prefix: *body.get(1)?, index: number_u32(body, 4)?, is_secondary })
     }
@@ -193,6 +201,43 @@ impl Link {
     pub fn has_neighbours(&self) -> bool {
         self.flags & (IFF_LOOPBACK | IFF_NOARP) == 0
     }
+}
+
+/// A machine that has answered ARP or neighbor discovery.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Neighbor {
+    pub address: IpAddr,
+    pub hardware: [u8; 6],
+    /// The index of its link.
+    pub index: u32,
+    /// Since the kernel has last heard from it.
+    pub age: Duration,
+}
+
+impl Neighbor {
+    /// From the body of a neighbor message.
+    pub fn read(body: &[u8]) -> Option<Self> {
+        let value = |wanted| attributes(body, NEIGHBOR_BODY).find(|(kind, _)| *kind == wanted).map(|(_, value)| value);
+        number_u16(body, 8).filter(|state| state & NUD_LEARNED != 0)?;
+        Some(Self {
+            address: read_address(value(NDA_DST)?)?,
+            hardware: value(NDA_LLADDR)?.try_into().ok()?,
+            index: number_u32(body, 4)?,
+            age: TICK * number_u32(value(NDA_CACHEINFO)?, 0)?,
+        })
+    }
+}
+
+fn read_address(bytes: &[u8]) -> Option<IpAddr> {
+    let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
+}
+
+/// The kernel's table of neighbors, without the static and the failed ones.
+pub fn neighbors() -> io::Result<Vec<Neighbor>> {
+    let mut found = Vec::new();
+    ask(None, (RTM_GETNEIGH, DUMP), &[0; NEIGHBOR_BODY], |body| found.extend(Neighbor::read(body)))?;
+    Ok(found)
 }
 
 /// All addresses of this node.

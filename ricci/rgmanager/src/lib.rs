@@ -18,6 +18,7 @@ mod fake_systemd;
 mod fast_detection;
 mod fencing;
 mod membership;
+mod neighbors;
 mod options;
 mod prerequisites;
 mod readiness;
@@ -57,6 +58,7 @@ pub fn read_output(text: &str) {
 pub fn read_answer(bytes: &[u8]) {
     node::client_checks::read_answer(bytes);
     fast_detection::read_packet(bytes);
-    without_fencing::read_packet(bytes);
+    neighbors::read_packet(bytes);
+    without_fencing::read_claim(bytes);
     connections::read_packet(bytes);
 }

@@ -152,6 +152,7 @@ fn status(state: ServiceState) -> ClusterStatus {
         last_owner: None,
         unstopped_on: None,
         lingers_on: None,
+        address_fault: None,
         restarts: 0,
         last_transition: None,
         reason: Reason::Autostart,

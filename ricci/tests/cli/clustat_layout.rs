@@ -154,6 +154,7 @@ fn the_long_form_names_the_node_on_which_a_disabled_service_may_still_run() {
     let stuck = ServiceStatus {
         unstopped_on: Some("node1".into()),
         lingers_on: None,
+        address_fault: None,
         ..service("service:a", ServiceState::Disabled, None, Some("node1"))
     };
     let drawn = render_text(&Page { long: true, ..page(&cluster(vec![node(1, "node1")], vec![stuck])) });

@@ -223,6 +223,7 @@ pub(crate) fn service(name: &str, state: ServiceState, owner: Option<&str>, last
         last_owner: last_owner.map(NodeName::from),
         unstopped_on: None,
         lingers_on: None,
+        address_fault: None,
         restarts: 0,
         last_transition: Some(Time(1_793_872_798_000)),
         reason: Reason::Autostart,

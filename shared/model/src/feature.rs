@@ -25,6 +25,8 @@ pub enum Feature {
     LateSuccessors,
     /// A service no longer returns after standby to a node that has been deleted.
     DeletedHomes,
+    /// The members compare their contact with other machines on the networks of a service without fencing.
+    NetworkContact,
     /// A version that removes a node is dropped if that node is lost before the version is active.
     LateLosses,
     /// After a planned move, the old node finishes its connections.
@@ -42,6 +44,7 @@ impl Feature {
             Self::UnsupportedNodes
             | Self::LateSuccessors
             | Self::DeletedHomes
+            | Self::NetworkContact
             | Self::LateLosses
             | Self::Lingering
             | Self::PreparedSwitchovers

@@ -220,6 +220,7 @@ impl Sim {
         if self.sides.values().any(|side| *side != 0) {
             self.tell(|| "world: network heals".to_owned());
         }
+        self.heal_ports();
         let sides: BTreeMap<NodeId, u32> = self.nodes.keys().map(|&id| (id, 0)).collect();
         for &id in sides.keys() {
             self.set_plugged(id, true);

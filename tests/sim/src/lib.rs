@@ -7,7 +7,8 @@
 //! (scenarios and transcripts), `meter` (CPU time of the engines), `nonsense`, `any_conf` and `pieces` (damaged input),
 //! `watchdogs` (watchdogs and drifting clocks), `databases` (replicated databases with a writer), `replicas`
 //! (promotable agents), `rules` (placement rules), `swarm` (the table of all features and faults), `outcomes` and
-//! `progress` (checks of results and waits), `crossings` (every request in every state).
+//! `progress` (checks of results and waits), `crossings` (every request in every state), `half_broken` (ports that
+//! work in part, judged by clients).
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 // For the tests; see Cargo.toml.
@@ -21,6 +22,7 @@ pub mod databases;
 mod defects;
 mod early_exits;
 pub mod faults;
+mod half_broken;
 pub mod laws;
 pub mod meter;
 pub mod nonsense;

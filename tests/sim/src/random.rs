@@ -80,6 +80,8 @@ pub struct Options {
     pub defect: Option<Defect>,
     pub failures: FailureSample,
     pub trace: bool,
+    /// Run two nodes with half-broken ports instead.
+    pub half_broken: bool,
 }
 
 impl Options {
@@ -113,6 +115,9 @@ impl Options {
 
 /// Runs a seed to its end or to the first violation.
 pub fn run_seed(seed: u64, options: &Options) -> SeedResult {
+    if options.half_broken {
+        return crate::half_broken::run_seed(seed, options);
+    }
     let rows = options.restriction.draw(seed);
     let (mut sim, spec) = set_up(seed, &rows, options);
     let has_settled = spec.shortcut.is_none();
@@ -123,10 +128,13 @@ pub fn run_seed(seed: u64, options: &Options) -> SeedResult {
     if sim.violation.is_none() && has_settled && seed.is_multiple_of(PAUSES_EVERY) {
         sim.check_recovery_pauses();
     }
-    if options.trace && sim.violation.is_some() {
+    conclude(seed, sim, rows.iter().map(|row| row.name).collect())
+}
+
+pub(crate) fn conclude(seed: u64, mut sim: Sim, drawn: Vec<&'static str>) -> SeedResult {
+    if sim.trace.is_some() && sim.violation.is_some() {
         sim.tell_everything();
     }
-    let drawn: Vec<&str> = rows.iter().map(|row| row.name).collect();
     let trace = sim.trace.take().map(|trace| trace.lines).unwrap_or_default();
     let excuses = sim.excuses.get().clone();
     SeedResult {

@@ -28,6 +28,7 @@ use crate::random::seconds;
 use crate::rng::Rng;
 use crate::sim::{Behaviour, MessageDelay, Sim, Task, Trace};
 use crate::world::params::Params;
+use crate::world::ports::{PortFault, Segment};
 
 /// `settle` ends after this long without a new transcript line.
 const QUIET_MS: u64 = 30_000;
@@ -305,6 +306,13 @@ impl<'a> Stage<'a> {
             ["network", "has", "proxy-arp"] => sim.network.has_proxy_arp = true,
             ["network", "has", "isolated-ports"] => sim.network.has_isolated_ports = true,
             ["network", "has", "another-link"] => sim.network.has_other_link = true,
+            ["network", "lacks", "clients"] => sim.network.lacks_clients = true,
+            ["network", "suppresses", "arp"] => (sim.network.suppresses_arp, sim.network.has_router) = (true, true),
+            [port @ ("port" | "inner-port"), node, word] => {
+                let fault = PortFault::ALL.into_iter().find(|fault| fault.name() == word);
+                ensure!(fault.is_some() || word == "whole", "a port is deaf, mute, dead, lossy or whole");
+                sim.set_port(parse_node(node)?, if port == "port" { Segment::Outer } else { Segment::Inner }, fault);
+            }
             ["kernels", "answer"] => sim.network.kernels_answer = true,
             ["unplug", node] => sim.unplug(parse_node(node)?),
             ["target", target, word @ ("lost" | "reached"), ref nodes @ ..] => {

@@ -87,6 +87,7 @@ pub const FAULTS: &[Row] = &[
     row("killed-corosync", 600, &[], Major(2, |sim, node| sim.strike(node, NodeFaultKind::Corosync))),
     row("frozen-node", 600, &[], Major(2, |sim, node| sim.strike(node, NodeFaultKind::Freeze))),
     row("pulled-cable", 400, &[], Major(2, Sim::unplug)),
+    row("half-broken-port", 600, &["without-fencing"], Major(4, Sim::draw_port_fault)),
     row("fast-detection", 400, &[], Major(2, Sim::power_off_and_announce)),
     row("outage", 500, &[], Major(2, |sim, node| sim.strike(node, NodeFaultKind::Outage))),
     row("double-fault", 600, &[], Major(2, Sim::strike_twice)),
@@ -310,7 +311,7 @@ fn reports_client_check(_: &Sim, _: NodeId, action: &Action) -> bool {
 }
 
 fn probes_addresses(_: &Sim, _: NodeId, action: &Action) -> bool {
-    matches!(action, Action::Addresses(job) if matches!(job.task, AddressTask::Probe { sends_requests: true, .. }))
+    matches!(action, Action::Addresses(job) if matches!(&job.task, AddressTask::Probe { request, .. } if request.holders.is_some()))
 }
 
 fn joins_as_older(sim: &Sim, id: NodeId, action: &Action) -> bool {

@@ -2,8 +2,12 @@
 //! promises. Two nodes that hear each other have one holder within a second, and no disk is ever mounted twice.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
-use engine::addresses::{AddressJob, AddressTask, ClientResponse, HardwareAddress, HolderClaim, ProbeId, ProbeResult};
+use engine::addresses::{
+    AddressJob, AddressTask, ClientResponse, GuardOrder, HardwareAddress, HolderClaim, NeighborAnswer, ProbeId,
+    ProbeRequest, ProbeResult,
+};
 use engine::{Event, Operation, Run};
 use model::conf::services::without_fencing::FloatingAddress;
 use model::ids::{Epoch, NodeId, ResourceName, ServiceName};
@@ -12,11 +16,15 @@ use model::rhel6_text::ServiceState;
 use crate::conf::Spec;
 use crate::rng::Rng;
 use crate::sim::{Sim, Task};
+use crate::world::ports::{GATEWAY, Ports, Segment};
 
-/// The duration of a probe that sends requests.
+/// The duration of a probe that misses an answer.
 const PROBE_MS: u64 = 180;
+const REQUESTS: usize = 3;
+const REPEATS_S: [u64; 5] = [1, 5, 15, 35, 60];
 const ONE_HOLDER_MS: u64 = 1_000;
 const WATCH_EVERY_MS: u64 = 100;
+const CLIENT: HardwareAddress = HardwareAddress([2, 0, 0, 0, 1, 1]);
 const ROUTER: HardwareAddress = HardwareAddress([2, 0, 0, 0, 1, 0]);
 
 /// The network of the service addresses.
@@ -32,6 +40,16 @@ pub struct ServiceNetwork {
     pub has_isolated_ports: bool,
     /// A further link, which corosync does not use and no fault cuts.
     pub has_other_link: bool,
+    /// Otherwise each network has a client that answers ARP requests.
+    pub lacks_clients: bool,
+    /// The switches answer for an address with the hardware address of its last holder.
+    pub suppresses_arp: bool,
+    /// Announcements are simulated.
+    pub(crate) has_router: bool,
+    pub(crate) is_gateway_down: bool,
+    pub(crate) ports: Ports,
+    pub(crate) unserved_since: Option<u64>,
+    orders: BTreeMap<(NodeId, IpAddr), GuardOrder>,
     pending: BTreeMap<u64, PendingResult>,
     /// Since when two nodes that hear each other have this address.
     doubled: BTreeMap<(NodeId, NodeId, ResourceName), u64>,
@@ -45,22 +63,26 @@ pub struct ServiceNetwork {
 
 #[derive(Debug, Clone)]
 enum PendingResult {
-    /// With the answers to its first request.
+    /// With what its first requests have found.
     Probe {
         job: AddressJob,
         id: ProbeId,
-        answers: Option<Vec<BTreeSet<HardwareAddress>>>,
+        result: Box<ProbeResult>,
+        repeats: bool,
     },
     Claim(HolderClaim),
+    Announcement {
+        address: IpAddr,
+        is_repeat: bool,
+    },
 }
 
 fn hardware_of(node: NodeId) -> HardwareAddress {
     HardwareAddress([2, 0, 0, 0, 0, node.0.to_le_bytes()[0]])
 }
 
-fn is_resource_of(resource: &ResourceName, floating: &FloatingAddress) -> bool {
-    let address = resource.as_str().strip_prefix("ip:").and_then(|text| text.split('/').next());
-    address.and_then(|text| text.parse().ok()) == Some(floating.address)
+fn address_of(resource: &ResourceName) -> Option<IpAddr> {
+    resource.as_str().strip_prefix("ip:")?.split('/').next()?.parse().ok()
 }
 
 impl Spec {
@@ -115,39 +137,172 @@ impl Sim {
         self.network.kernels_answer = self.rng.chance(500);
         self.network.has_proxy_arp = self.rng.chance(200);
         self.network.has_other_link = self.rng.chance(300);
+        self.network.lacks_clients = self.rng.chance(300);
     }
 
-    /// Whether frames pass between two nodes.
-    fn are_neighbors(&self, one: NodeId, other: NodeId) -> bool {
-        let is_connected = |id: NodeId| self.nodes.get(&id).is_some_and(|node| node.power && node.plugged);
-        let is_split = self.sides.get(&one) != self.sides.get(&other) && !self.network.survives_splits;
-        one != other && is_connected(one) && is_connected(other) && !is_split && !self.network.has_isolated_ports
+    /// Whether all frames pass between two nodes.
+    fn are_neighbors(&self, one: NodeId, other: NodeId, segment: Segment) -> bool {
+        self.are_switched(one, other) && self.is_port_whole(one, segment) && self.is_port_whole(other, segment)
     }
 
-    fn answers(&self, asker: NodeId, addresses: &[FloatingAddress]) -> Vec<BTreeSet<HardwareAddress>> {
-        let answers_for = |address: &FloatingAddress| {
-            let holders = self.nodes.iter().filter(|(id, node)| {
-                self.are_neighbors(asker, **id)
-                    && (!node.frozen || self.network.kernels_answer)
-                    && node.running.iter().any(|(_, resource)| is_resource_of(resource, address))
-            });
-            holders.map(|(id, _)| hardware_of(*id)).chain(self.network.has_proxy_arp.then_some(ROUTER)).collect()
+    pub(crate) fn has_address(&self, id: NodeId, address: IpAddr) -> bool {
+        self.nodes.get(&id).is_some_and(|node| node.running.iter().any(|(_, it)| address_of(it) == Some(address)))
+    }
+
+    fn answers(&mut self, asker: NodeId, addresses: &[FloatingAddress]) -> Vec<BTreeSet<HardwareAddress>> {
+        let mut all = vec![BTreeSet::new(); addresses.len()];
+        for (senders, FloatingAddress { address, .. }) in all.iter_mut().zip(addresses) {
+            let segment = Segment::of(*address);
+            if !self.sends(asker, segment) {
+                continue;
+            }
+            for (id, is_frozen) in Vec::from_iter(self.nodes.iter().map(|(id, node)| (*id, node.frozen))) {
+                let holds = self.has_address(id, *address) && (!is_frozen || self.network.kernels_answer);
+                if holds && self.are_switched(asker, id) && self.receives(id, segment) && self.sends(id, segment) {
+                    senders.extend(self.receives(asker, segment).then(|| hardware_of(id)));
+                }
+            }
+            let cached = self
+                .network
+                .ports
+                .routes
+                .get(address)
+                .copied()
+                .filter(|id| self.network.suppresses_arp && *id != asker);
+            senders.extend(cached.filter(|_| self.receives(asker, segment)).map(hardware_of));
+            senders.extend((self.network.has_proxy_arp && self.receives(asker, segment)).then_some(ROUTER));
+        }
+        all
+    }
+
+    pub(crate) fn announce_started(&mut self, id: NodeId, resource: &ResourceName) {
+        address_of(resource).into_iter().for_each(|address| self.announce(id, address, 5));
+    }
+
+    fn announce(&mut self, id: NodeId, address: IpAddr, times: u64) {
+        let Some(pid) = self.daemon(id).map(|daemon| daemon.pid).filter(|_| self.network.has_router) else { return };
+        let announcement = PendingResult::Announcement { address, is_repeat: false };
+        (0..times).for_each(|round| self.plan_result(id, pid, round * 200, announcement.clone()));
+        self.repeat_announcements(id, pid, address);
+    }
+
+    fn repeat_announcements(&mut self, id: NodeId, pid: u32, address: IpAddr) {
+        for seconds in REPEATS_S.into_iter().filter(|_| self.network.has_router).collect::<Vec<_>>() {
+            self.plan_result(id, pid, seconds * 1000, PendingResult::Announcement { address, is_repeat: true });
+        }
+    }
+
+    /// A holder with a rival answers its announcements.
+    fn send_announcement(&mut self, id: NodeId, address: IpAddr, is_repeat: bool) {
+        let segment = Segment::of(address);
+        let is_quiet = is_repeat && self.network.orders.get(&(id, address)).is_some_and(|order| order.is_quiet);
+        if is_quiet || !self.has_address(id, address) || !self.sends(id, segment) {
+            return;
+        }
+        self.network.ports.routes.insert(address, id);
+        for other in Vec::from_iter(self.nodes.keys().copied()) {
+            let defends = self.network.orders.get(&(other, address)).is_some_and(|order| order.has_rival);
+            let hears = defends && self.are_switched(id, other) && self.receives(other, segment);
+            if hears && self.has_address(other, address) && self.sends(other, segment) {
+                self.network.ports.routes.insert(address, other);
+            }
+        }
+    }
+
+    /// The clients that the kernel of a node knows.
+    fn known_clients(&self, id: NodeId, addresses: &[FloatingAddress]) -> BTreeSet<IpAddr> {
+        let is_served =
+            |address: &IpAddr| self.has_address(id, *address) && self.is_port_whole(id, Segment::of(*address));
+        let served = addresses.iter().map(|it| it.address).filter(|it| !self.network.lacks_clients && is_served(it));
+        served.map(|address| Segment::of(address).client()).collect()
+    }
+
+    fn ask_neighbors(
+        &mut self,
+        id: NodeId,
+        addresses: &[FloatingAddress],
+        request: &ProbeRequest,
+    ) -> Vec<NeighborAnswer> {
+        let own = self.known_clients(id, addresses);
+        let knows_gateway = self.has_gateway(id);
+        let reaches_gateway = self.nodes.get(&id).is_some_and(|node| node.view.reaches(GATEWAY).0);
+        let mut by_segment = BTreeMap::new();
+        for segment in BTreeSet::from_iter(addresses.iter().map(|it| Segment::of(it.address))) {
+            let has_client = own.contains(&segment.client()) || request.neighbors.contains(&segment.client());
+            let has_gateway = knows_gateway && segment == Segment::Outer;
+            let is_there = has_client || (has_gateway && reaches_gateway);
+            let mut is_answered = || is_there && self.sends(id, segment) && self.receives(id, segment);
+            let answers: [bool; REQUESTS] = std::array::from_fn(|_| is_answered());
+            let answer = match answers {
+                _ if !has_client && !has_gateway => NeighborAnswer::NoneKnown,
+                [true, true, true] => NeighborAnswer::Complete,
+                [true, ..] if request.asks_neighbors => NeighborAnswer::Complete,
+                [false, false, false] => NeighborAnswer::Silent,
+                _ => NeighborAnswer::Lossy,
+            };
+            by_segment.insert(segment, answer);
+        }
+        addresses.iter().filter_map(|it| by_segment.get(&Segment::of(it.address)).copied()).collect()
+    }
+
+    /// Sends one round of requests for the holders, and returns whether one of them has answered for each address.
+    fn ask_holders(&mut self, id: NodeId, job: &AddressJob, result: &mut ProbeResult) -> bool {
+        let AddressTask::Probe { request: ProbeRequest { holders: Some(holders), .. }, .. } = &job.task else {
+            return true;
         };
-        addresses.iter().map(answers_for).collect()
+        let answers = self.answers(id, &job.addresses);
+        result.answers.iter_mut().zip(answers).for_each(|(all, new)| all.extend(new));
+        result
+            .answers
+            .iter()
+            .all(|senders| !senders.is_empty() && (holders.is_empty() || !senders.is_disjoint(holders)))
+    }
+
+    fn begin_probe(&mut self, (id, pid): (NodeId, u32), job: AddressJob, probe: ProbeId, request: &ProbeRequest) {
+        let mut result = ProbeResult {
+            hardware: [hardware_of(id)].into(),
+            answers: vec![BTreeSet::new(); job.addresses.len()],
+            neighbors: self.known_clients(id, &job.addresses).into_iter().map(|it| (it, CLIENT)).collect(),
+            ..ProbeResult::default()
+        };
+        let has_found = self.ask_holders(id, &job, &mut result);
+        if request.asks_neighbors || !has_found {
+            result.neighbor_answers = self.ask_neighbors(id, &job.addresses, request);
+        }
+        let is_late =
+            result.neighbor_answers.iter().any(|it| matches!(it, NeighborAnswer::Silent | NeighborAnswer::Lossy));
+        if has_found && request.asks_echo {
+            let is_alive = |other: &NodeId| *other != id && self.nodes[other].power;
+            let holds = |other: NodeId| job.addresses.iter().any(|it| self.has_address(other, it.address));
+            result.echo = Some(self.nodes.keys().copied().filter(is_alive).any(holds));
+        }
+        let delay = if has_found && !is_late && result.echo != Some(false) { 1 } else { PROBE_MS };
+        self.plan_result(
+            id,
+            pid,
+            delay,
+            PendingResult::Probe { job, id: probe, result: Box::new(result), repeats: !has_found },
+        );
     }
 
     pub(crate) fn run_address_job(&mut self, id: NodeId, pid: u32, job: AddressJob) {
         match job.task.clone() {
-            AddressTask::Probe { id: probe, sends_requests } => {
-                let answers = sends_requests.then(|| self.answers(id, &job.addresses));
-                let delay = if sends_requests { PROBE_MS } else { 1 };
-                self.plan_result(id, pid, delay, PendingResult::Probe { job, id: probe, answers });
+            AddressTask::Probe { id: probe, request } => self.begin_probe((id, pid), job, probe, &request),
+            AddressTask::Guard(order) => {
+                for FloatingAddress { address, .. } in job.addresses {
+                    let before = self.network.orders.insert((id, address), order.clone());
+                    if before.is_some_and(|before| before.is_quiet) && !order.is_quiet {
+                        self.repeat_announcements(id, pid, address);
+                    }
+                }
             }
             AddressTask::Claim(claim) => {
                 let daemons = self.nodes.iter().filter_map(|(id, node)| Some((*id, node.daemon.as_ref()?.pid)));
                 for (other, pid) in Vec::from_iter(daemons.filter(|(other, _)| *other != id)) {
-                    if self.are_neighbors(id, other) {
-                        self.plan_result(other, pid, 1, PendingResult::Claim(claim.clone()));
+                    for segment in BTreeSet::from_iter(job.addresses.iter().map(|it| Segment::of(it.address))) {
+                        if self.are_switched(id, other) && self.sends(id, segment) && self.receives(other, segment) {
+                            self.plan_result(other, pid, 1, PendingResult::Claim(claim.clone()));
+                        }
                     }
                     if self.network.has_other_link {
                         let claim = HolderClaim { is_indirect: true, ..claim.clone() };
@@ -155,12 +310,16 @@ impl Sim {
                     }
                 }
             }
-            AddressTask::Announce => self.note(|| format!("  n{id} announces the addresses of {}", job.service)),
+            AddressTask::Announce => {
+                self.note(|| format!("  n{id} announces the addresses of {}", job.service));
+                job.addresses.iter().for_each(|it| self.announce(id, it.address, 4));
+            }
             AddressTask::Remove => {
                 self.network.yielded.insert((id, self.instance_of(id, &job.service)));
                 let Some(node) = self.nodes.get_mut(&id) else { return };
                 let count = node.running.len();
-                node.running.retain(|(_, resource)| !job.addresses.iter().any(|it| is_resource_of(resource, it)));
+                node.running
+                    .retain(|(_, resource)| !job.addresses.iter().any(|it| address_of(resource) == Some(it.address)));
                 if node.running.len() < count {
                     self.tell(|| format!("n{id}: removes the addresses of {}", job.service));
                 }
@@ -177,19 +336,16 @@ impl Sim {
     pub(crate) fn take_address_result(&mut self, id: NodeId, pid: u32, key: u64) {
         let event = match self.network.pending.remove(&key).filter(|_| self.lives(id, pid)) {
             None => return,
+            Some(PendingResult::Announcement { address, is_repeat }) => {
+                return self.send_announcement(id, address, is_repeat);
+            }
             Some(PendingResult::Claim(claim)) => Event::ClaimHeard { claim },
-            Some(PendingResult::Probe { job, id: probe, answers: first }) => {
-                let mut answers = vec![BTreeSet::new(); job.addresses.len()];
-                if let Some(first) = first {
-                    answers = self.answers(id, &job.addresses);
-                    answers.iter_mut().zip(first).for_each(|(all, first)| all.extend(first));
+            Some(PendingResult::Probe { job, id: probe, mut result, repeats }) => {
+                for _ in (1..REQUESTS).filter(|_| repeats) {
+                    self.ask_holders(id, &job, &mut result);
                 }
-                let result = ProbeResult {
-                    hardware: [hardware_of(id)].into(),
-                    has_carrier: self.nodes.get(&id).is_some_and(|node| node.plugged),
-                    answers,
-                    clients: self.client_response(id, &job.service),
-                };
+                result.has_carrier = self.nodes.get(&id).is_some_and(|node| node.plugged);
+                result.clients = self.client_response(id, &job.service);
                 Event::AddressesProbed { service: job.service, id: probe, result }
             }
         };
@@ -298,7 +454,9 @@ impl Sim {
         for (one, addresses) in &held {
             for (other, theirs) in held.iter().filter(|(other, _)| other > one) {
                 for (address, runs) in addresses {
-                    if theirs.get(address).is_some_and(|too| *runs || *too) && self.are_neighbors(*one, *other) {
+                    let segment = address_of(address).map_or(Segment::Outer, Segment::of);
+                    if theirs.get(address).is_some_and(|too| *runs || *too) && self.are_neighbors(*one, *other, segment)
+                    {
                         let key = (*one, *other, address.clone());
                         let since = before.get(&key).copied().unwrap_or(self.now);
                         if self.now - since >= ONE_HOLDER_MS {

@@ -138,7 +138,7 @@ impl ReplicatedState {
             conf_version: self.conf.version,
             conf_digest: self.conf.digest.clone(),
             intents_changed: self.intents_changed,
-            generations: self.services.values().map(|it| it.addresses.generation).fold(0, u64::saturating_add),
+            generations: self.services.values().map(|it| it.addresses.proven_generation()).fold(0, u64::saturating_add),
         }
     }
 }

@@ -501,6 +501,7 @@ impl World {
                 last_owner: known.and_then(|known| known.last.clone()),
                 unstopped_on: None,
                 lingers_on: None,
+                address_fault: None,
                 restarts: 0,
                 last_transition: known.map(|known| known.at),
                 reason: known.map_or(Reason::New, |known| known.reason.clone()),

@@ -107,6 +107,7 @@ pub const RM: &[Setting] = &[
     setting(OF_RM, "watchdog", "Watchdog device"),
     setting(OF_RM, "quorum_loss_reboot", "Reboot after quorum loss (seconds)"),
     setting(OF_RM, "start_alone_after", "Wait for the other node at boot (seconds)"),
+    setting(OF_RM, "arp_rate", "ARP packets per second"),
     setting(OF_RM, "retry_starts", "Retry failed starts"),
     setting(OF_RM, "central_processing", "Central processing"),
     setting(OF_RM, "disabled", "Disable rgmanager"),

@@ -60,6 +60,7 @@ pub(super) enum AlarmSource {
     LostAddresses,
     PlannedWork,
     Poolers,
+    Strangers,
     Watchdog,
     Upkeep,
     ServiceFiles,

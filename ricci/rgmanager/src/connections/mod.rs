@@ -19,13 +19,13 @@ use model::conf::services::addresses::addresses_of;
 use model::conf::types::Conf;
 use model::ids::{NodeId, ServiceName};
 use model::rhel6_text::ServiceState;
-use model::status::ClusterStatus;
+use model::status::{AddressFault, ClusterStatus};
 use tokio::sync::watch;
 
 /// What this node does with an address of one of its services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Ownership {
-    /// The service starts, or the previous owner finishes its connections.
+    /// The service starts, the previous owner finishes its connections, or this node may be cut off from the clients.
     Arriving,
     Serving,
     Leaving,
@@ -59,6 +59,9 @@ impl Connections {
         let mut own = OwnAddresses::new();
         for service in status.services.iter().filter(|it| it.owner.is_some() && it.owner.as_ref() == local) {
             let ownership = match service.state {
+                ServiceState::Started if service.address_fault == Some(AddressFault::OwnerUnanswered) => {
+                    Ownership::Arriving
+                }
                 ServiceState::Started if service.lingers_on.is_none() => Ownership::Serving,
                 ServiceState::Started | ServiceState::Starting => Ownership::Arriving,
                 _ => Ownership::Leaving,

@@ -291,6 +291,7 @@ mod tests {
                     last_owner: None,
                     unstopped_on: None,
                     lingers_on: None,
+                    address_fault: None,
                     restarts: 0,
                     last_transition: None,
                     reason: Reason::New,

@@ -18,7 +18,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::{Mutex, mpsc};
 
-use super::probe::links_of;
+use crate::neighbors::probe::links_of;
 
 /// "Local Experimental EtherType 1" of IEEE 802. The signature tells claims from other uses.
 const ETHER_TYPE: u16 = 0x88b5;
@@ -84,7 +84,7 @@ impl ClaimSocket {
         let Some(key) = self.key().await else {
             return tracing::debug!("cannot sign a claim: corosync's key is not readable");
         };
-        let direct: BTreeSet<u32> = links_of(addresses).map(|link| link.index).collect();
+        let direct = links_of(addresses).0;
         let others: BTreeSet<u32> = other_links().map(|link| link.index).collect();
         for &index in direct.union(&others) {
             let frame = key.seal(&HolderClaim { is_indirect: !direct.contains(&index), ..claim.clone() });
@@ -124,7 +124,7 @@ fn other_links() -> impl Iterator<Item = Link> {
 }
 
 /// Only for tests with damaged packets.
-pub(super) fn read_claim(bytes: &[u8]) {
+pub(crate) fn read_claim(bytes: &[u8]) {
     drop(serde_json::from_slice::<HolderClaim>(bytes));
     assert_eq!(ClaimKey::derive(b"key", "cluster").and_then(|key| key.open(bytes)), None);
 }
@@ -145,6 +145,7 @@ mod tests {
             generation: 7,
             has_yielded: false,
             is_indirect: false,
+            contact: None,
         };
         let key = ClaimKey::derive(b"key", "shop").unwrap();
         let frame = key.seal(&claim).unwrap();

@@ -18,6 +18,8 @@ pub(super) fn of_alarm(node: &NodeName, alarm: &Alarm) -> Option<Sentence> {
         }
         AlarmKind::OtherManager => sentence!("A service can be started twice on {node}", node),
         AlarmKind::DuplicateAddress => sentence!("Clients of {name} may reach the wrong node", name = service?),
+        AlarmKind::ServiceNetwork => sentence!("Clients may not reach services on {node}", node),
+        AlarmKind::Stranger => sentence!("Clients of {name} may reach the wrong machine", name = service?),
         AlarmKind::DuplicateUnit | AlarmKind::DuplicateContainer => {
             sentence!("{name} can run on two nodes at once", name = service?)
         }

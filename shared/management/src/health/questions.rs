@@ -5,13 +5,17 @@ use model::ids::{ServiceName, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::Text;
-use model::status::{AddressReason, CheckResult, CheckState, ClusterStatus, Protection, ServiceStatus, trial_key};
+use model::status::{
+    AddressFault, AddressReason, CheckResult, CheckState, ClusterStatus, Protection, ServiceStatus, trial_key,
+    unanswered,
+};
 use model::survival::WeakPointCause;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::problem::{Problem, ProblemKind};
 use super::survives::survives;
+use super::without_fencing::unknown_owner;
 use super::{Health, why};
 
 /// The answers for one service.
@@ -175,6 +179,18 @@ fn write_refusal(service: &ServiceStatus) -> Option<Text> {
 pub(super) fn served(service: &ServiceStatus) -> ReadinessAnswer {
     if let Some(node) = service.cut_off_owner() {
         return ReadinessStatus::Unknown.because(AddressReason::StillAnswers.sentence(node), None);
+    }
+    if let Some((why, _)) = unknown_owner(service).filter(|_| service.state == ServiceState::Recoverable) {
+        return ReadinessStatus::Unknown.because(why, None);
+    }
+    match (service.address_fault, &service.owner) {
+        (Some(AddressFault::Stranger), _) => {
+            return ReadinessStatus::No.because(sentence!("another machine also answers for its floating IP"), None);
+        }
+        (Some(AddressFault::OwnerUnanswered), Some(node)) => {
+            return ReadinessStatus::Unknown.because(unanswered(node), None);
+        }
+        _ => {}
     }
     if let Some(why) = write_refusal(service) {
         return ReadinessStatus::No.because(sentence!("it refuses writes: {why}", why), None);

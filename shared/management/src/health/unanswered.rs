@@ -118,7 +118,8 @@ fn passes_a_check(service: &ServiceStatus) -> bool {
 
 /// A service that has not failed, and has been unavailable for too long.
 fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
-    if !service.is_enabled() || service.is_served() || has_failed(service) || service.cut_off_owner().is_some() {
+    let has_own_problem = has_failed(service) || service.cut_off_owner().is_some() || service.address_fault.is_some();
+    if !service.is_enabled() || service.is_served() || has_own_problem {
         return None;
     }
     let (since, limit_ms) = match &service.evidence {

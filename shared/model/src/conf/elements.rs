@@ -1134,6 +1134,12 @@ pub const ELEMENTS: &[Element] = &[
             )
             .default("30"),
             attribute(
+                "arp_rate",
+                Values::Number { least: 5, most: 10_000 },
+                "How many ARP packets a node may send in a second for floating IP addresses. Set it if your \
+                     switches limit that rate. By default, there is no limit.",
+            ),
+            attribute(
                 "retry_starts",
                 Values::OnOff("1", "0"),
                 "If a service has failed to start on every node, the cluster tries again after a pause. If \

@@ -463,6 +463,9 @@ pub struct Rm {
     /// `start_alone_after`; see `Conf::start_alone_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_alone_ms: Option<u64>,
+    /// `arp_rate`: how many ARP and neighbor discovery packets rgmanager may send in a second.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub arp_rate: Option<u16>,
 }
 
 impl Service {

@@ -368,6 +368,7 @@ impl Reader<'_> {
                     .map(parse_duration_ms)
                     .filter(|limit| *limit > 0),
                 start_alone_ms: self.text(*rm, START_ALONE_AFTER).map(parse_duration_ms).filter(|wait| *wait > 0),
+                arp_rate: self.number(*rm, "arp_rate").filter(|rate| *rate > 0),
                 stay_stopped: self.text(*rm, "retry_starts").is_some_and(|text| !is_true(text)),
                 log_level: self.number(*rm, "log_level").filter(|level| *level < PRIORITIES.len()),
             },

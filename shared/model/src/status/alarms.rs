@@ -129,6 +129,10 @@ pub enum AlarmKind {
     Certificate,
     /// Another program has removed the address of a service that runs on the node.
     AddressRemoved,
+    /// The node has a link to the network of a floating IP, but misses answers there.
+    ServiceNetwork,
+    /// A machine outside of the cluster answers for the address of a service that runs on the node.
+    Stranger,
     /// No interface of the node's cluster links has a carrier.
     NoCarrier,
     /// A PgBouncer of a database cannot be paused.

@@ -301,6 +301,7 @@ impl ServiceStatus {
     pub fn is_served(&self) -> bool {
         let waits = |state| state == ClientCheckState::Waiting && !self.frozen;
         matches!(self.state, ServiceState::Started | ServiceState::Checking | ServiceState::Migrating)
+            && self.address_fault != Some(super::AddressFault::Stranger)
             && !self.checks.iter().any(|check| check.state.is_failed() || waits(check.state))
     }
 

@@ -59,10 +59,11 @@ pub use prerequisites::{
 pub use replication_slots::{ReplicationSlot, ReplicationSlots, SlotKind, SlotLoss, lost_slots_key};
 pub use requests::{Answer, Command, Outcome, Refusal, Request};
 pub use services::{
-    Failure, NodeReadiness, ReadyState, RequestStatus, ResourceState, ResourceStatus, ServiceStatus, with_cause,
+    AddressFault, Failure, NodeReadiness, ReadyState, RequestStatus, ResourceState, ResourceStatus, ServiceStatus,
+    with_cause,
 };
 pub use weak_points::{Fault, WeakPoint, WeakPointCause};
-pub use without_fencing::AddressReason;
+pub use without_fencing::{AddressReason, unanswered};
 
 /// The whole cluster as one member sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -26,6 +26,9 @@ pub struct ServiceStatus {
     /// The previous owner, while it finishes its connections after a planned move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lingers_on: Option<NodeName>,
+    /// What keeps clients from a service that runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address_fault: Option<AddressFault>,
     pub restarts: u32,
     /// `None` if the state has not changed since the cluster was formed.
     pub last_transition: Option<Time>,
@@ -68,6 +71,19 @@ pub struct ServiceStatus {
     /// Absent while the service is disabled, and from members of releases up to 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evidence: Option<Box<super::ServiceEvidence>>,
+}
+
+/// A fault of the network of a floating IP.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum AddressFault {
+    /// A machine outside of the cluster answers for the address.
+    Stranger,
+    /// The owner gets no answer from other machines, so its clients may not reach it.
+    OwnerUnanswered,
+    /// A fault of a later release.
+    #[serde(other)]
+    Other,
 }
 
 impl ServiceStatus {

@@ -19,14 +19,19 @@ pub enum AddressReason {
     Yielded,
     /// The lost node is being probed.
     Probing,
-    /// The lost node answers, so the service stays there.
+    /// The lost node answers or claims the addresses, so the service stays there.
     StillAnswers,
-    /// The link of an address is down on the node, or the node has none.
+    /// The link of an address is down or dead on the node, or the node has none.
     NoCarrier,
-    /// The node reaches none of the service's connectivity targets.
+    /// No other machine answers the node, so it waits a moment before it takes the service.
     NoTargets,
     /// The node got no answers from the owner while both were members, so silence proves nothing.
     OwnerNotHeard,
+}
+
+/// A clause that can follow "because".
+pub fn unanswered(node: &NodeName) -> Sentence {
+    sentence!("{node} gets no answer from other machines on the network of the floating IP", node)
 }
 
 impl AddressReason {
@@ -52,10 +57,10 @@ impl AddressReason {
                 sentence!("the cluster is checking whether {node} still answers for the floating IP", node)
             }
             Self::StillAnswers => {
-                sentence!("{node} is cut off from the cluster, but still answers for the floating IP", node)
+                sentence!("{node} is cut off from the cluster, but still holds the floating IP", node)
             }
             Self::NoCarrier => sentence!("{node} has no working link to the network of the floating IP", node),
-            Self::NoTargets => sentence!("{node} reaches none of the service's connectivity targets", node),
+            Self::NoTargets => unanswered(node),
             Self::OwnerNotHeard => sentence!(
                 "{node} receives no ARP or IPv6 neighbor replies from the node that runs the service, so it \
                      cannot detect when that node fails",

@@ -93,6 +93,9 @@ struct Arguments {
     /// `--with promotions`
     #[arg(long)]
     promotions: bool,
+    /// Run two nodes without fencing whose ports are half broken, and judge them by their clients.
+    #[arg(long)]
+    half_broken: bool,
     /// Continue after a violation and list all violations.
     #[arg(long)]
     all: bool,
@@ -128,7 +131,7 @@ impl Arguments {
             ("rules", self.rules),
             ("promotions", self.promotions),
         ];
-        let mut options = Options { failures: self.failures, ..Options::default() };
+        let mut options = Options { failures: self.failures, half_broken: self.half_broken, ..Options::default() };
         let restriction = &mut options.restriction;
         let named = |names: &[String]| {
             Vec::from_iter(swarm::rows().map(|row| row.name).filter(|name| names.iter().any(|it| it == name)))

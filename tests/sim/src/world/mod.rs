@@ -7,6 +7,7 @@ mod lingering;
 pub(crate) mod node_changes;
 pub(crate) mod operator;
 pub mod params;
+pub mod ports;
 pub mod quorum;
 mod replicas;
 mod resources;

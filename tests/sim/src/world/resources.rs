@@ -65,7 +65,9 @@ impl Sim {
         match run.operation {
             Operation::Start if lacks_copy => run.code = run.code.map(|_| 7),
             Operation::Start => {
+                let resource = what.1.clone();
                 node.running.insert(what);
+                self.announce_started(id, &resource);
             }
             // Resources with the same name are shared on a node: a stop affects every service that uses one.
             Operation::Stop if !run.only_released => {

@@ -34,7 +34,7 @@ pub struct View {
 pub(crate) type TargetMoves = BTreeMap<(History, ServiceName), BTreeSet<Time>>;
 
 impl View {
-    fn reaches(&self, target: &str) -> (bool, u64) {
+    pub(crate) fn reaches(&self, target: &str) -> (bool, u64) {
         self.really.get(target).copied().unwrap_or((true, 0))
     }
 
@@ -86,7 +86,7 @@ impl Sim {
     }
 
     /// The configuration that the driver of a node uses.
-    fn conf_of(&mut self, id: NodeId) -> Option<Arc<Conf>> {
+    pub(crate) fn conf_of(&mut self, id: NodeId) -> Option<Arc<Conf>> {
         let text = self.nodes.get(&id)?.disk.conf.clone();
         self.conf(&text)
     }

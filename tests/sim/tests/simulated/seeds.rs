@@ -151,3 +151,11 @@ fn every_shortcut_of_the_database_protocol_loses_a_commit() {
         assert!(is_detected(&options, 0..2000, "is promoted without"), "{shortcut:?} is not detected");
     }
 }
+
+#[test]
+fn clients_are_served_beside_a_half_broken_node() {
+    let options = Options { half_broken: true, ..Options::default() };
+    for seed in 0..300 {
+        assert_eq!(run_seed(seed, &options).violation, None, "look at it: sim --half-broken --seed {seed} --trace");
+    }
+}

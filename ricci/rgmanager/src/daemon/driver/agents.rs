@@ -16,7 +16,6 @@ use crate::resources::output::cause::{CAUSE_BYTES_MAX, cause};
 use crate::resources::run::{self, OCF_SUCCESS, RunResult};
 use crate::resources::timeouts::Times;
 use crate::resources::{nonlocal_bind, plan};
-use crate::without_fencing;
 
 /// Size limit of an agent's output, which is logged and, after a failure, sent to all members. The engine keeps 2,000
 /// bytes, including the line with the cause.
@@ -88,9 +87,8 @@ impl Driver {
             return plan::plan(id, run, is_probe, &self.agents.times).map(|mut spec| {
                 // A switch that reboots takes the carrier with it.
                 spec.link_of.take_if(|_| self.conf.model.as_ref().is_some_and(|conf| conf.totem.work.is_some()));
-                if self.conf.model.as_ref().is_some_and(|conf| conf.skips_fencing(&run.service)) {
-                    without_fencing::adapt_run(&mut spec);
-                }
+                let skips_fencing = self.conf.model.as_ref().is_some_and(|conf| conf.skips_fencing(&run.service));
+                self.addresses.adapt_run(&mut spec, skips_fencing);
                 spec.allows_leftovers = self.servers.with_leftovers.contains(&run.service);
                 self.add_forwarding(&mut spec);
                 self.add_served_addresses(&mut spec);

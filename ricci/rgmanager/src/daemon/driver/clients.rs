@@ -187,6 +187,7 @@ impl Driver {
         }
         self.watched.follow(&status, &self.options.places.servers);
         self.alarms.complete(&mut status);
+        self.addresses.complete(&mut status);
         self.follow_permits(&status);
         self.answer_stop_queries();
         for event in self.client_checks.complete(&mut status) {

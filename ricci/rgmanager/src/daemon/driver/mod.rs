@@ -294,8 +294,8 @@ impl Driver {
         let (done_beside, beside) = mpsc::channel(REPORTS_MAX);
         let (watched, notices) = kernel_events::start(options.cgroups.clone())?;
         let (targets, seen) = Targets::new(clock);
-        let (addresses, address_events) = AddressWorker::new(options.paths.corosync_key());
         let (alarms, alarm_reports) = Alarms::new(clock, &options);
+        let (addresses, address_events) = AddressWorker::new(&options, clock, alarms.connect().1);
         let (client_checks, check_updates) = ClientChecks::new(clock, options.places.secrets.clone());
         let detected = done_beside.clone();
         let heartbeats =
@@ -530,7 +530,10 @@ impl Driver {
             }
             LoopEvent::Notice((name, evidence)) => self.take_notice(name, evidence),
             LoopEvent::AddressesDue => self.restore_addresses(),
-            LoopEvent::Targets(TargetReport { targets, silent }) => self.happen(Event::TargetsSeen { targets, silent }),
+            LoopEvent::Targets(report) => {
+                self.addresses.note_targets(&report);
+                self.happen(Event::TargetsSeen { targets: report.targets, silent: report.silent });
+            }
             LoopEvent::Addresses(mut event) => {
                 if let Event::AddressesProbed { service, result, .. } = &mut event {
                     result.clients = self.client_checks.response(service);
@@ -553,6 +556,7 @@ impl Driver {
             LoopEvent::Appeared(Some(NodeChange::Address | NodeChange::Link) | None) => {
                 self.retry_addresses();
                 self.demote_addresses();
+                self.addresses.note_links();
                 self.ask_service_link();
                 self.status_changes();
             }

@@ -30,6 +30,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use engine::Operation;
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -37,6 +38,7 @@ use self::late_connections::PacketCapture;
 pub(crate) use self::remove::{is_gone, remove_at_once, remove_leftover};
 use super::paths::AGENT_STATE;
 use super::run::{RunSpec, Runner};
+use crate::neighbors::guard::GuardEvent;
 use machine::atomic_files::off_loop;
 use machine::netlink;
 use machine::process::essentials;
@@ -148,7 +150,17 @@ async fn end_announcement(address: Ipv4Addr) {
     let _ = task.await;
 }
 
+/// Set while cluster.conf limits the rate of ARP packets, which `send_arp` cannot do.
+static PACED_ANNOUNCER: Mutex<Option<mpsc::Sender<GuardEvent>>> = Mutex::new(None);
+
+pub(crate) fn announce_through(guard: Option<mpsc::Sender<GuardEvent>>) {
+    *PACED_ANNOUNCER.lock().unwrap_or_else(PoisonError::into_inner) = guard;
+}
+
 fn announce(send_arp: &Path, address: Ipv4Addr, link: &str) {
+    if let Some(guard) = &*PACED_ANNOUNCER.lock().unwrap_or_else(PoisonError::into_inner) {
+        return drop(guard.try_send(GuardEvent::Announce(vec![address.into()])));
+    }
     let pid_file = announcer(address);
     let mut arguments: Vec<_> = ANNOUNCE.map(Into::into).into();
     arguments.extend(["-p".into(), pid_file.into()]);

@@ -93,6 +93,8 @@ impl Cause {
             AlarmKind::Job => "job-failed",
             AlarmKind::Certificate => "certificate-expires",
             AlarmKind::AddressRemoved => "address-removed",
+            AlarmKind::ServiceNetwork => "service-network",
+            AlarmKind::Stranger => "address-taken",
             AlarmKind::NoCarrier => "no-carrier",
             AlarmKind::Pooler => "pooler",
             _ => "alarm",

@@ -268,6 +268,8 @@ fn diff_cluster(changes: &mut Changes, old: &Conf, new: &Conf) {
     changes.compare("rm", "reboot after a loss of quorum", &limit(&old.rm), &limit(&new.rm));
     let wait_s = |rm: &Rm| rm.start_alone_ms.unwrap_or(START_ALONE_DEFAULT_MS) / 1000;
     changes.compare("rm", "start delay for a node that boots alone (s)", &wait_s(&old.rm), &wait_s(&new.rm));
+    let rate = |rm: &Rm| shown(&rm.arp_rate.map(|rate| rate.to_string()));
+    changes.compare("rm", "arp_rate", &rate(&old.rm), &rate(&new.rm));
 }
 
 fn diff_node(changes: &mut Changes, subject: &Value, old: &Node, new: &Node) {

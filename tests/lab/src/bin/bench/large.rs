@@ -139,6 +139,7 @@ fn status() -> ClusterStatus {
         last_owner: None,
         unstopped_on: None,
         lingers_on: None,
+        address_fault: None,
         restarts: 0,
         last_transition: Some(AT),
         reason: Reason::Autostart,

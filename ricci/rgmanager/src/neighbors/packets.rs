@@ -1,8 +1,10 @@
 //! ARP for Ethernet (RFC 826, RFC 5227) and neighbor discovery (RFC 4861), without the headers that the kernel adds.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use engine::addresses::HardwareAddress;
+use node::ethernet::FilterInstruction;
 
 pub(super) const ETHER_TYPE_ARP: u16 = 0x0806;
 /// Ethernet, IPv4, and the lengths of their addresses.
@@ -11,6 +13,8 @@ const ARP_REQUEST: [u8; 2] = [0, 1];
 const ARP_REPLY: [u8; 2] = [0, 2];
 const SOLICITATION: u8 = 135;
 const ADVERTISEMENT: u8 = 136;
+const ROUTER: u8 = 0x80;
+const SOLICITED: u8 = 0x40;
 const OVERRIDE: u8 = 0x20;
 const SOURCE_LINK_ADDRESS: u8 = 1;
 const TARGET_LINK_ADDRESS: u8 = 2;
@@ -18,11 +22,30 @@ const TARGET_LINK_ADDRESS: u8 = 2;
 const OPTION_UNIT: usize = 8;
 pub(super) const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 
+/// Instructions of classic BPF.
+const LOAD_WORD: u16 = 0x20;
+const LOAD_HALF: u16 = 0x28;
+const LOAD_BYTE: u16 = 0x30;
+const IF_EQUAL: u16 = 0x15;
+const ACCEPT: FilterInstruction = (0x06, 0, 0, u32::MAX);
+const REJECT: FilterInstruction = (0x06, 0, 0, 0);
+pub(super) const ADVERTISEMENT_FILTER: [FilterInstruction; 4] =
+    [(LOAD_BYTE, 0, 0, 0), (IF_EQUAL, 0, 1, ADVERTISEMENT as u32), ACCEPT, REJECT];
+
 /// A machine says that it has an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Answer {
+pub(super) struct Sighting {
     pub(super) address: IpAddr,
     pub(super) hardware: HardwareAddress,
+    /// Otherwise it proves less: a node may still announce an address that it has lost.
+    pub(super) is_answer: bool,
+}
+
+/// Passes all replies, and the requests that come from these addresses.
+pub(super) fn arp_filter(watched: &BTreeSet<Ipv4Addr>) -> Vec<FilterInstruction> {
+    let replies = [(LOAD_HALF, 0, 0, 6), (IF_EQUAL, 0, 1, u16::from_be_bytes(ARP_REPLY).into()), ACCEPT];
+    let senders = watched.iter().flat_map(|address| [(IF_EQUAL, 0, 1, address.to_bits()), ACCEPT]);
+    replies.into_iter().chain([(LOAD_WORD, 0, 0, 14)]).chain(senders).chain([REJECT]).collect()
 }
 
 fn arp_request(own: HardwareAddress, sender: Ipv4Addr, target: Ipv4Addr) -> Vec<u8> {
@@ -38,11 +61,11 @@ pub(super) fn arp_announcement(own: HardwareAddress, address: Ipv4Addr) -> Vec<u
     arp_request(own, address, address)
 }
 
-/// Reads a reply. Requests do not count: a node may still announce an address that it has lost.
-pub(super) fn read_arp(packet: &[u8]) -> Option<Answer> {
-    let rest = packet.strip_prefix(&ARP_HEADER)?.strip_prefix(&ARP_REPLY)?;
+pub(super) fn read_arp(packet: &[u8]) -> Option<Sighting> {
+    let (operation, rest) = packet.strip_prefix(&ARP_HEADER)?.split_first_chunk::<2>()?;
     let (hardware, rest) = rest.split_first_chunk::<6>()?;
-    Some(Answer { address: (*rest.first_chunk::<4>()?).into(), hardware: HardwareAddress(*hardware) })
+    let address = (*rest.first_chunk::<4>()?).into();
+    Some(Sighting { address, hardware: HardwareAddress(*hardware), is_answer: *operation == ARP_REPLY })
 }
 
 /// The multicast group in which the holder of the address listens.
@@ -59,20 +82,21 @@ pub(super) fn solicitation(own: HardwareAddress, address: Ipv6Addr) -> Vec<u8> {
     discovery(SOLICITATION, 0, address, SOURCE_LINK_ADDRESS, own)
 }
 
-pub(super) fn advertisement(own: HardwareAddress, address: Ipv6Addr) -> Vec<u8> {
-    discovery(ADVERTISEMENT, OVERRIDE, address, TARGET_LINK_ADDRESS, own)
+/// Without the flag of a router, hosts stop using the address as their gateway (RFC 4861, 7.2.5).
+pub(super) fn advertisement(own: HardwareAddress, address: Ipv6Addr, is_router: bool) -> Vec<u8> {
+    discovery(ADVERTISEMENT, if is_router { ROUTER | OVERRIDE } else { OVERRIDE }, address, TARGET_LINK_ADDRESS, own)
 }
 
 /// The answer to a multicast solicitation always contains the hardware address (RFC 4861, 7.2.4).
-pub(super) fn read_advertisement(packet: &[u8]) -> Option<Answer> {
-    let rest = packet.strip_prefix(&[ADVERTISEMENT, 0])?.get(6..)?;
+pub(super) fn read_advertisement(packet: &[u8]) -> Option<Sighting> {
+    let (&[_, _, flags, ..], rest) = packet.strip_prefix(&[ADVERTISEMENT, 0])?.split_first_chunk::<6>()?;
     let (address, mut options) = rest.split_first_chunk::<16>()?;
     loop {
         let &[kind, units] = options.first_chunk::<2>().filter(|[_, units]| *units > 0)?;
         let (option, others) = options.split_at_checked(usize::from(units) * OPTION_UNIT)?;
         if kind == TARGET_LINK_ADDRESS {
             let hardware = HardwareAddress(*option.get(2..)?.first_chunk::<6>()?);
-            return Some(Answer { address: (*address).into(), hardware });
+            return Some(Sighting { address: (*address).into(), hardware, is_answer: flags & SOLICITED != 0 });
         }
         options = others;
     }
@@ -88,18 +112,22 @@ mod tests {
     fn only_a_complete_arp_reply_is_an_answer() {
         let reply = [0, 1, 8, 0, 6, 4, 0, 2, 2, 0, 0, 0, 0, 7, 10, 77, 0, 100];
         let address = Ipv4Addr::new(10, 77, 0, 100);
-        assert_eq!(read_arp(&reply), Some(Answer { address: address.into(), hardware: OWN }));
+        assert_eq!(read_arp(&reply), Some(Sighting { address: address.into(), hardware: OWN, is_answer: true }));
         assert!((0..reply.len()).all(|length| read_arp(&reply[..length]).is_none()));
-        assert_eq!(read_arp(&arp_announcement(OWN, address)), None);
+        assert_eq!(read_arp(&arp_announcement(OWN, address)).map(|it| it.is_answer), Some(false));
         assert_eq!(arp_probe(OWN, address)[14..], [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10, 77, 0, 100]);
     }
 
     #[test]
     fn hardware_address_is_found_behind_other_options() {
         let address: Ipv6Addr = "fd77::12:3456".parse().unwrap();
-        let mut packet = advertisement(OWN, address);
+        let mut packet = advertisement(OWN, address, true);
+        assert_eq!((packet[4], advertisement(OWN, address, false)[4]), (0xa0, 0x20));
         packet.splice(24..24, [14, 1, 9, 9, 9, 9, 9, 9]);
-        assert_eq!(read_advertisement(&packet), Some(Answer { address: address.into(), hardware: OWN }));
+        assert_eq!(
+            read_advertisement(&packet),
+            Some(Sighting { address: address.into(), hardware: OWN, is_answer: false })
+        );
         assert!((0..packet.len()).all(|length| read_advertisement(&packet[..length]).is_none()));
         packet[25] = 0;
         assert_eq!(read_advertisement(&packet), None, "an option without a length");
