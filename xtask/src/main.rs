@@ -117,8 +117,9 @@ enum Task {
     Uninstall(packaging::install::Part),
     /// Add this commit to a folder for a web server: signed apt and dnf repositories, checksums, notes, the manual.
     Release(release::Options),
-    /// Run a benchmark: `failover`, `keepalived`, `relocate`, `detect`, `services`, `database`, `application`, `folder`,
-    /// `commands`, `console`, `engine`. `failover`, `services` and `database` also take `--release COMMIT`.
+    /// Run a benchmark: `failover`, `keepalived`, `half-broken`, `relocate`, `detect`, `services`, `database`,
+    /// `application`, `folder`, `commands`, `console`, `engine`. `failover`, `services` and `database` also take
+    /// `--release COMMIT`.
     Bench {
         /// Use debug builds on the hosts: ready sooner, but the times are longer.
         #[arg(long)]

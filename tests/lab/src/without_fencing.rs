@@ -5,12 +5,43 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::{Endpoint, Lab, host_name, wait_for};
+use crate::{Endpoint, Lab, Nic, host_name, wait_for};
 
 /// After a reconnection, two nodes may answer for an address for this long.
 pub const ONE_HOLDER_WITHIN: Duration = Duration::from_secs(1);
 
+/// The frames that a half-broken interface loses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    Incoming,
+    Outgoing,
+}
+
 impl Lab {
+    /// The interfaces drop all frames in one direction, and keep their carriers.
+    pub fn filter(&self, host: usize, nics: &[Nic], direction: Direction) -> Result<SystemTime> {
+        let hook = if direction == Direction::Incoming { "ingress" } else { "egress" };
+        let chain = |device| {
+            format!(
+                "add chain netdev cut {device} {{ type filter hook {hook} device {device} priority 0; policy drop; }};"
+            )
+        };
+        let chains = String::from_iter(nics.iter().map(|nic| chain(nic.device())));
+        let begun = SystemTime::now();
+        self.sh_ok(Endpoint::Host(host), &format!("nft 'add table netdev cut; {chains}'")).map(|_| begun)
+    }
+
+    /// Ends [`Lab::filter`].
+    pub fn unfilter(&self, host: usize) -> Result<SystemTime> {
+        self.sh_ok(Endpoint::Host(host), "nft delete table netdev cut").map(|_| SystemTime::now())
+    }
+
+    /// The client keeps its ARP entries for hours, as routers do, so that only an announcement changes them.
+    pub fn keep_arp_entries(&self) -> Result<()> {
+        let script = "echo 14400000 >/proc/sys/net/ipv4/neigh/eth0/base_reachable_time_ms && ip neighbour flush all";
+        self.sh_ok(Endpoint::Client, script).map(drop)
+    }
+
     /// Waits until both hosts of a pair are members, and `clustat --ready` gives this answer to "Survives". The standby
     /// takes nothing over before it has verified that the owner answers its probes.
     pub fn wait_survives(&self, answer: &str, limit: Duration) -> Result<()> {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use lab::chaos::operations::{self, Outcome, Part, Script};
+use lab::chaos::without_fencing::Faults;
 use lab::cluster::Fencing;
 use lab::database::{DIALECTS, Dialect};
 
@@ -29,6 +30,9 @@ struct Arguments {
     /// Two hosts without a fence device, with a service that needs no fencing and one that has a disk.
     #[arg(long, conflicts_with_all = ["watchdogs", "database", "operations", "kernel", "script"])]
     without_fencing: bool,
+    /// Only faults of switch ports that keep their carrier.
+    #[arg(long, requires = "without_fencing")]
+    half_broken: bool,
     /// Run generated operations: one cluster for each seed, from --seed on. No seed begins after --minutes.
     #[arg(long, conflicts_with_all = ["watchdogs", "database"])]
     operations: bool,
@@ -133,7 +137,10 @@ fn inject_faults(arguments: &Arguments, seed: u64, time: Duration) -> Result<()>
     let began = Instant::now();
     let mut report = match database {
         Some(dialect) => lab::chaos::database::run(dialect, seed, time, say)?,
-        None if without_fencing => lab::chaos::without_fencing::run(seed, |_| began.elapsed() < time, say)?,
+        None if without_fencing => {
+            let faults = if arguments.half_broken { Faults::HalfBroken } else { Faults::All };
+            lab::chaos::without_fencing::run(seed, faults, |_| began.elapsed() < time, say)?
+        }
         None => lab::chaos::run(seed, time, fencing, say)?,
     };
     report.recoveries.sort_by(f64::total_cmp);

@@ -13,7 +13,7 @@ use model::rhel6_text::ServiceState;
 use super::{DATA, FORMING, RECOVERED, Report, SeededRng, running};
 use crate::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
 use crate::loop_folder::loop_device;
-use crate::without_fencing::ONE_HOLDER_WITHIN;
+use crate::without_fencing::{Direction, ONE_HOLDER_WITHIN};
 use crate::{CableFault, Endpoint, ExclusiveResource, HolderWatch, Lab, LabOptions, Nic, host_name};
 
 const TOKEN_MS: u64 = 500;
@@ -43,7 +43,24 @@ enum Fault {
     Blackout,
     /// The host boots alone while the other one runs.
     PowerCycleInSplit,
+    Deaf,
+    Mute,
+    /// On all links.
+    DeafHost,
+    MuteHost,
+    HeavyLoss,
 }
+
+/// The faults that a run draws from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Faults {
+    All,
+    /// Only ports that keep their carrier.
+    HalfBroken,
+}
+
+const HALF_BROKEN: [Fault; 6] =
+    [Fault::Deaf, Fault::Mute, Fault::DeafHost, Fault::MuteHost, Fault::HeavyLoss, Fault::SilentCable];
 
 const FAULTS: [Fault; 13] = [
     Fault::Split,
@@ -74,6 +91,11 @@ impl Fault {
             Self::Plug => "pulled plug",
             Self::Blackout => "blackout and lone boot",
             Self::PowerCycleInSplit => "power cycle in a split",
+            Self::Deaf => "deaf port",
+            Self::Mute => "mute port",
+            Self::DeafHost => "deaf host",
+            Self::MuteHost => "mute host",
+            Self::HeavyLoss => "heavy loss",
         }
     }
 
@@ -86,6 +108,11 @@ impl Fault {
             Self::HeartbeatSplit => lab.sh_ok(Endpoint::Host(host), BLOCK_COROSYNC).map(|_| SystemTime::now()),
             Self::PulledCable => lab.cut(host, &[Nic::Ring0], CableFault::Carrier),
             Self::SilentCable => lab.cut(host, &[Nic::Ring0], CableFault::Silent),
+            Self::Deaf => lab.filter(host, &[Nic::Ring0], Direction::Incoming),
+            Self::Mute => lab.filter(host, &[Nic::Ring0], Direction::Outgoing),
+            Self::DeafHost => lab.filter(host, &Nic::ALL, Direction::Incoming),
+            Self::MuteHost => lab.filter(host, &Nic::ALL, Direction::Outgoing),
+            Self::HeavyLoss => lab.loss(host, Nic::Ring0, 40),
             Self::Pause => lab.pause(host),
             Self::Freeze => lab.freeze(host),
             Self::Plug => lab.power_off(host),
@@ -110,7 +137,9 @@ impl Fault {
             | Self::ServiceNetworkSplit
             | Self::PulledCable
             | Self::SilentCable
+            | Self::HeavyLoss
             | Self::PowerCycleInSplit => lab.heal(),
+            Self::Deaf | Self::Mute | Self::DeafHost | Self::MuteHost => lab.unfilter(host),
             Self::HeartbeatSplit => lab.sh_ok(Endpoint::Host(host), UNBLOCK_COROSYNC).map(|_| begun),
             Self::Pause | Self::Freeze => lab.unhang(host),
             Self::Plug => lab.power_on(host).map(|_| begun),
@@ -164,7 +193,9 @@ impl Pair {
         let address = SERVICE_ADDRESS.parse()?;
         let client = lab.poll_http_one_by_one(SocketAddrV4::new(address, 80), "/", PATIENCE)?;
         let injected = fault.inject(lab, host)?;
-        let answer = client.wait_page(injected, RECOVERED, |_| true).context("clients are not served")?;
+        // A request that was sent before the fault had taken effect proves nothing.
+        let answer =
+            client.wait_page(injected.max(SystemTime::now()), RECOVERED, |_| true).context("clients are not served")?;
         std::thread::sleep(lasts);
         client.wait_page(SystemTime::now(), RECOVERED, |_| true).context("clients are no longer served")?;
         drop(client);
@@ -199,7 +230,7 @@ struct RoundTimes {
 }
 
 /// Injects faults as long as `continues` returns true for the rounds so far. `say` receives one line per round.
-pub fn run(seed: u64, continues: impl Fn(u32) -> bool, mut say: impl FnMut(&str)) -> Result<Report> {
+pub fn run(seed: u64, faults: Faults, continues: impl Fn(u32) -> bool, mut say: impl FnMut(&str)) -> Result<Report> {
     let (device, _held) = loop_device(32)?;
     ensure!(Command::new("mkfs.ext4").args(["-q", &device]).status()?.success(), "cannot format {device}");
     let pair = Pair::boot(&device)?;
@@ -208,9 +239,11 @@ pub fn run(seed: u64, continues: impl Fn(u32) -> bool, mut say: impl FnMut(&str)
     let mut chance = SeededRng { seed, drawn: 0 };
     let mut report = Report::default();
     let mut late = Vec::new();
+    let faults = if faults == Faults::All { [&FAULTS[..], &HALF_BROKEN].concat() } else { HALF_BROKEN.to_vec() };
+    lab.keep_arp_entries()?;
     while continues(report.rounds) {
         report.rounds += 1;
-        let fault = chance.pick(&FAULTS);
+        let fault = chance.pick(&faults);
         let owner = *lab.holders(SERVICE_ADDRESS.parse()?).first().context("web has no holder")?;
         let host = chance.pick(&[owner, owner, 3 - owner]);
         let mut lasts = Duration::from_millis(chance.below(LASTS_MS) as u64);

@@ -9,38 +9,41 @@ use lab::{CableFault, Endpoint, LabOptions, Nic, host_name, wait_for};
 use crate::advice::{sh, shows};
 use crate::support::SOON;
 
-const ADDRESS_V6: &str = "fd00:77::100";
+pub(crate) const ADDRESS_V6: &str = "fd00:77::100";
 const ENABLE_IPV6: &str = "echo 0 >/proc/sys/net/ipv6/conf/eth0/disable_ipv6";
 /// A take-over would begin within a fraction of this time after the owner is lost.
-const OBSERVED: Duration = Duration::from_secs(4);
+pub(crate) const OBSERVED: Duration = Duration::from_secs(4);
 
 /// A web server at a floating address, and its client.
-struct Site {
-    cluster: Cluster,
-    address: IpAddr,
+pub(crate) struct Site {
+    pub(crate) cluster: Cluster,
+    pub(crate) address: IpAddr,
 }
 
 impl Site {
     /// Leaves the hosts off.
-    fn prepare(address: &str) -> Self {
+    pub(crate) fn prepare(address: &str) -> Self {
         Self::prepare_with(address, |rm| rm)
     }
 
     /// `change` edits the content of `<rm>`.
-    fn prepare_with(address: &str, change: impl FnOnce(String) -> String) -> Self {
+    pub(crate) fn prepare_with(address: &str, change: impl FnOnce(String) -> String) -> Self {
+        Self::prepare_as(address, |options| ClusterOptions { rm: change(options.rm.clone()), ..options })
+    }
+
+    pub(crate) fn prepare_as(address: &str, change: impl FnOnce(ClusterOptions) -> ClusterOptions) -> Self {
         let address: IpAddr = address.parse().unwrap();
         let prefix = if address.is_ipv4() { 24 } else { 64 };
         let rm = format!(
             "<service name=\"web\" require_fencing=\"0\"><ip address=\"{address}/{prefix}\"/>\
              <systemd name=\"www\" unit=\"nginx\"/></service>"
         );
-        let rm = change(rm);
         let options = ClusterOptions { rm, fencing: Fencing::Absent, token_ms: 1000, ..ClusterOptions::web(2) };
-        Self { cluster: Cluster::prepare(options, LabOptions::hosts).unwrap(), address }
+        Self { cluster: Cluster::prepare(change(options), LabOptions::hosts).unwrap(), address }
     }
 
     /// Returns the owner and the standby, when `clustat --ready` gives this answer to "Survives".
-    fn start(&self, survives: &str) -> (usize, usize) {
+    pub(crate) fn start(&self, survives: &str) -> (usize, usize) {
         lab::before_the_test(self.cluster.lab.power_on_all()).unwrap();
         let owner = self.cluster.formed().unwrap();
         self.serves(owner);
@@ -49,21 +52,21 @@ impl Site {
     }
 
     /// Waits until the client gets the page of this host.
-    fn serves(&self, host: usize) {
+    pub(crate) fn serves(&self, host: usize) {
         let url = format!("http://{}/", std::net::SocketAddr::new(self.address, 80));
         let page = || self.cluster.lab.exec(Endpoint::Client, &["curl", "-gs", "--noproxy", "*", "-m1", &url]).ok();
         let what = format!("the page of {}", host_name(host));
         wait_for(&what, SOON, || page().filter(|done| done.stdout.trim() == host_name(host))).unwrap();
     }
 
-    fn reconnect(&self, holder: usize, repair: impl FnOnce(&lab::Lab) -> anyhow::Result<SystemTime>) {
+    pub(crate) fn reconnect(&self, holder: usize, repair: impl FnOnce(&lab::Lab) -> anyhow::Result<SystemTime>) {
         self.cluster.lab.reconnect((self.address, holder), SOON, repair).unwrap();
         self.serves(holder);
         shows(&self.cluster, 3 - holder, "systemctl is-active nginx", "inactive");
     }
 
     /// Waits until each host has lost the other one, and checks that only the owner holds the address afterwards.
-    fn stays_on(&self, owner: usize) {
+    pub(crate) fn stays_on(&self, owner: usize) {
         let watch = self.cluster.lab.watch_address(self.address);
         (1..=2).for_each(|host| self.cluster.wait_members(host, &[host], SOON).unwrap());
         std::thread::sleep(OBSERVED);
@@ -85,6 +88,18 @@ impl Site {
         let holds = || self.cluster.lab.holders(self.address).contains(&1).then_some(());
         wait_for("node1 to start alone", 2 * SOON, holds).unwrap();
         self.serves(1);
+    }
+
+    pub(crate) fn enable_ipv6(&self) {
+        let lab = &self.cluster.lab;
+        lab.sh_ok(Endpoint::Client, &format!("{ENABLE_IPV6} && ip address add fd00:77::200/64 dev eth0 nodad"))
+            .unwrap();
+        for host in 1..=2 {
+            let unit = format!(
+                "[Service]\nExecStartPre=/bin/sh -c '{ENABLE_IPV6} && ip address replace fd00:77::1{host}/64 dev eth0 nodad'\n"
+            );
+            lab.put(host, "/etc/systemd/system/rgmanager.service.d/ipv6.conf", unit, 0o644).unwrap();
+        }
     }
 
     fn filter(&self, host: usize, family: &str, rule: &str) {
@@ -123,13 +138,7 @@ fn ipv6_address_stays_without_heartbeats_and_moves_after_a_cable_and_a_plug() {
     let site = Site::prepare(ADDRESS_V6);
     let lab = &site.cluster.lab;
     let _evidence = lab.evidence_on_panic();
-    lab.sh_ok(Endpoint::Client, &format!("{ENABLE_IPV6} && ip address add fd00:77::200/64 dev eth0 nodad")).unwrap();
-    for host in 1..=2 {
-        let unit = format!(
-            "[Service]\nExecStartPre=/bin/sh -c '{ENABLE_IPV6} && ip address replace fd00:77::1{host}/64 dev eth0 nodad'\n"
-        );
-        lab.put(host, "/etc/systemd/system/rgmanager.service.d/ipv6.conf", unit, 0o644).unwrap();
-    }
+    site.enable_ipv6();
     let (owner, standby) = site.start("Yes");
 
     site.filter(standby, "inet", "udp dport 5405 drop");
@@ -140,7 +149,8 @@ fn ipv6_address_stays_without_heartbeats_and_moves_after_a_cable_and_a_plug() {
 
     lab.cut(owner, &[Nic::Ring0], CableFault::Silent).unwrap();
     site.serves(standby);
-    assert_eq!(lab.holders(site.address), [1, 2]);
+    // The other links carry the claim of the node that the client answers.
+    wait_for("one holder", SOON, || (lab.holders(site.address) == [standby]).then_some(())).unwrap();
     site.reconnect(standby, lab::Lab::heal);
 
     lab.pull_plug(standby).unwrap();
@@ -254,7 +264,6 @@ fn service_ends_up_on_the_switch_port_that_reaches_the_gateway() {
     let server = || sh(&site.cluster, owner, "systemctl show -p InvocationID nginx");
     let before = server();
     lab.cut(standby, &[Nic::Ring0], CableFault::Silent).unwrap();
-    // Until it has lost the gateway, the standby may hold the address where no client can see it.
     shows(&site.cluster, standby, "journalctl -u rgmanager", "cannot reach the connectivity target gateway");
     wait_for("one holder", SOON, || (lab.holders(site.address) == [owner]).then_some(())).unwrap();
     site.serves(owner);

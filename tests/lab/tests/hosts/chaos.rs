@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use lab::chaos::without_fencing::Faults;
 use lab::cluster::Fencing;
 
 const SEED: u64 = 1;
@@ -22,6 +23,14 @@ fn pulled_plugs_cause_no_double_holder_with_watchdogs() {
 
 #[test]
 fn fifty_faults_without_fencing_leave_one_holder_and_never_mount_the_disk_twice() {
-    let report = lab::chaos::without_fencing::run(SEED, |rounds| rounds < 50, |line| eprintln!("{line}")).unwrap();
+    let report =
+        lab::chaos::without_fencing::run(SEED, Faults::All, |rounds| rounds < 50, |line| eprintln!("{line}")).unwrap();
     assert!(["split", "pause", "pulled plug"].iter().all(|kind| report.faults.contains_key(kind)), "{report:?}");
+}
+
+#[test]
+fn fifty_faults_of_half_broken_ports_leave_one_holder_and_the_clients_served() {
+    let say = |line: &str| eprintln!("{line}");
+    let report = lab::chaos::without_fencing::run(SEED, Faults::HalfBroken, |rounds| rounds < 50, say).unwrap();
+    assert!(["deaf port", "mute port", "heavy loss"].iter().all(|kind| report.faults.contains_key(kind)), "{report:?}");
 }

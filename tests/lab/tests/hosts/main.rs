@@ -42,6 +42,7 @@ mod folder_data;
 mod fresh;
 mod guests;
 mod guides;
+mod half_broken;
 mod heartbeat;
 mod help;
 mod identity;

@@ -2,6 +2,8 @@
 //!
 //! Both serve nginx at a floating address. With keepalived, nginx always runs on both hosts; rgmanager starts it.
 
+mod half_broken;
+
 use std::net::{IpAddr, SocketAddrV4};
 use std::time::{Duration, SystemTime};
 
@@ -44,6 +46,16 @@ struct Pair {
 impl Pair {
     /// The heartbeats use the interface `heartbeat`.
     fn boot(manager: Peer, heartbeat: Nic, clients: &ClientOptions) -> Result<Self> {
+        Self::boot_with(manager, heartbeat, clients, |_| Ok(()))
+    }
+
+    /// `prepare` runs before the cluster is set up.
+    fn boot_with(
+        manager: Peer,
+        heartbeat: Nic,
+        clients: &ClientOptions,
+        prepare: impl Fn(&Lab) -> Result<()>,
+    ) -> Result<Self> {
         let mut options = clients.web_hosts(LabOptions::hosts(2).powered_off())?;
         if manager == Peer::Keepalived {
             options = options.enable("nginx.service").enable("keepalived.service");
@@ -56,6 +68,7 @@ impl Pair {
             }
         }
         lab.power_on_all()?;
+        prepare(&lab)?;
         if manager == Peer::Ours {
             set_up(&lab, heartbeat)?;
         }
@@ -128,6 +141,8 @@ fn print_row(title: &str, cells: impl IntoIterator<Item = impl std::fmt::Display
     let cells = String::from_iter(cells.into_iter().map(|cell| format!(" {cell:<24}")));
     println!("{title:<42}{}", cells.trim_end());
 }
+
+pub(crate) use half_broken::measure as measure_half_broken;
 
 /// Both pairs run side by side and fail in turns, so that a change of the load affects them alike.
 pub(crate) fn measure(wanted: &Comparison) -> Result<()> {

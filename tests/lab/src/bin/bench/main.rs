@@ -48,6 +48,8 @@ enum Benchmark {
     Failover(failover::FailoverOptions),
     /// Failover of two hosts without fencing, beside that of keepalived.
     Keepalived(Comparison),
+    /// The same two, while one host or its network is half broken.
+    HalfBroken(Comparison),
     /// Planned moves of a web server under load: failed requests and the longest gap.
     Relocate(Comparison),
     /// Twenty services: the cost of an idle cluster, and the time until all are back after a power cut.
@@ -111,6 +113,7 @@ fn main() -> Result<()> {
     match Arguments::parse().what {
         Benchmark::Failover(wanted) => failover::measure(&wanted),
         Benchmark::Keepalived(wanted) => keepalived::measure(&wanted),
+        Benchmark::HalfBroken(wanted) => keepalived::measure_half_broken(&wanted),
         Benchmark::Relocate(wanted) => relocate::measure(&wanted),
         Benchmark::Detect(wanted) => detect(&wanted),
         Benchmark::Services { wanted, releases } => {
