@@ -114,9 +114,8 @@ impl Guard {
             tokio::select! {
                 Ok(()) = input.changed() => self.follow(input.borrow_and_update().clone()),
                 Some(event) = events.recv() => self.take_event(event),
-                Ok(sighting) = sightings.recv() => self.take_sighting(sighting),
+                sighting = sightings.recv() => sighting.into_iter().for_each(|it| self.take_sighting(it)),
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.send_next().await,
-                else => return,
             }
             let strangers = self.strangers();
             if strangers != reported {

@@ -144,8 +144,13 @@ impl AddressWorker {
 
     /// Marks the services whose addresses a stranger has, and tells the guard what runs here.
     pub(crate) fn complete(&self, status: &mut ClusterStatus) {
-        let alarms = status.nodes.iter().flat_map(|node| &node.alarms).filter(|it| it.kind == AlarmKind::Stranger);
-        let taken = BTreeSet::from_iter(alarms.filter_map(|alarm| alarm.service.as_ref()));
+        let services_with = |kind: AlarmKind| {
+            let alarms = status.nodes.iter().flat_map(|node| &node.alarms).filter(|alarm| alarm.kind == kind);
+            BTreeSet::from_iter(alarms.filter_map(|alarm| alarm.service.as_ref()))
+        };
+        let taken = services_with(AlarmKind::Stranger);
+        // A node that has the address too is no stranger, and has its own alarm.
+        let doubled = services_with(AlarmKind::DuplicateAddress);
         let node = status.nodes.iter().find(|node| node.local).map(|node| node.name.clone());
         let mut served = BTreeMap::new();
         for service in status.services.iter_mut().filter(|it| it.state == ServiceState::Started) {
@@ -154,7 +159,8 @@ impl AddressWorker {
             }
             let is_here = self.sets_addresses && service.owner.is_some() && service.owner == node;
             for address in self.configured.get(&service.name).into_iter().flatten().filter(|_| is_here) {
-                let order = self.orders.get(&service.name).cloned().unwrap_or_default();
+                let mut order = self.orders.get(&service.name).cloned().unwrap_or_default();
+                order.ignores_strangers |= doubled.contains(&service.name);
                 served.insert(*address, (service.name.clone(), order));
             }
         }

@@ -111,14 +111,14 @@ fn summary(node: &NodeStatus, answering: &[&ServiceStatus], status: &ClusterStat
         }
         ([only], _) => {
             sentence!(
-                "{name} has lost contact with the cluster, but still responds at the IP address of {service}",
+                "{name} has lost contact with the cluster, but still holds the IP address of {service}",
                 name,
                 service = only.name.bare()
             )
         }
         ([_, ..], _) => {
             sentence!(
-                "{name} has lost contact with the cluster, but still responds at the IP addresses of {count} services",
+                "{name} has lost contact with the cluster, but still holds the IP addresses of {count} services",
                 name,
                 count = answering.len()
             )
@@ -279,10 +279,7 @@ mod tests {
         let (status, health) = judge(lost(&reason("node1", "still-answers")));
         assert_eq!(
             summaries(&health),
-            [(
-                Severity::Warning,
-                "node1 has lost contact with the cluster, but still responds at the IP address of web"
-            )]
+            [(Severity::Warning, "node1 has lost contact with the cluster, but still holds the IP address of web")]
         );
         assert!(!is_down(&status.services[0]) && health.problems[0].remedies.is_empty());
         assert_eq!(health.readiness(&status)[0].served.verdict, ReadinessStatus::Unknown);
