@@ -18,7 +18,7 @@ const ROUNDS: usize = 3;
 const OWNER_FAULT_MS: u64 = 4_000;
 /// The same for a fault of the standby, and for a repair.
 const BLIP_MS: u64 = 1_100;
-/// The same for the standby while a third machine answers.
+/// The same for the standby while a third machine answers, and no frames are lost by chance.
 const MOMENT_MS: u64 = 100;
 const BOOT_MS: u64 = 8_000;
 /// After this time, the drivers have reported a target as lost.
@@ -119,6 +119,8 @@ impl Sim {
                 || (*segment == Segment::Outer && site.has_gateway && !self.network.is_gateway_down)
         };
         let limit_ms = match &fault {
+            // The owner may miss the claims and announcements that it would answer.
+            Fault::Port(PortFault::Lossy, _) if victim != owner => Some(BLIP_MS),
             _ if victim != owner => Some(if site.segments.iter().all(has_third) { MOMENT_MS } else { BLIP_MS }),
             Fault::Power | Fault::Cable | Fault::Port(PortFault::Lossy, _) => Some(OWNER_FAULT_MS),
             Fault::Port(kind, segments) => {
@@ -139,8 +141,12 @@ impl Sim {
             let for_ms = self.rng.between((300, 3_000)).min(end - self.now);
             self.watch_clients(for_ms, limit_ms);
         }
-        if lasts_ms > OWNER_FAULT_MS && limit_ms.is_none() && self.serving_node(true).is_none() && !self.has_alarm() {
-            self.violate(|| "the clients are not served, and no node has an alarm".to_owned());
+        if lasts_ms > OWNER_FAULT_MS && limit_ms.is_none() && self.is_down_in_silence() {
+            // The service may be on its way to a node that reaches the gateway.
+            self.watch_clients(BLIP_MS, None);
+            if self.is_down_in_silence() {
+                self.violate(|| "the clients are not served, and no node has an alarm".to_owned());
+            }
         }
         let is_served = self.serving_node(true).is_some();
         self.heal_network();
@@ -164,6 +170,10 @@ impl Sim {
             Fault::Cable => self.unplug(victim),
             Fault::Power => self.power_off(victim),
         }
+    }
+
+    fn is_down_in_silence(&self) -> bool {
+        self.serving_node(true).is_none() && !self.has_alarm()
     }
 
     fn has_alarm(&self) -> bool {

@@ -62,8 +62,9 @@ impl ContactState {
         self.grades(now).map(|grade| grade as u32).reduce(u32::saturating_add)
     }
 
+    /// Whether neighbors answer, and do so steadily on each link on which they answer at all.
     pub(super) fn is_steady(&self, now: Time) -> bool {
-        self.grades(now).any(|grade| grade == Grade::Steady)
+        self.is_answered(now) && self.grades(now).all(|grade| grade != Grade::Answered)
     }
 
     pub(super) fn is_answered(&self, now: Time) -> bool {
