@@ -5,7 +5,7 @@
 //! `packets` has the layouts.
 
 pub(crate) mod guard;
-mod packets;
+pub(crate) mod packets;
 pub(crate) mod probe;
 mod rate;
 pub(crate) mod station;

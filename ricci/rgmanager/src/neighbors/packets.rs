@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use engine::addresses::HardwareAddress;
 use node::ethernet::FilterInstruction;
 
-pub(super) const ETHER_TYPE_ARP: u16 = 0x0806;
+pub(crate) const ETHER_TYPE_ARP: u16 = 0x0806;
 /// Ethernet, IPv4, and the lengths of their addresses.
 const ARP_HEADER: [u8; 6] = [0, 1, 8, 0, 6, 4];
 const ARP_REQUEST: [u8; 2] = [0, 1];
@@ -57,7 +57,7 @@ pub(super) fn arp_probe(own: HardwareAddress, address: Ipv4Addr) -> Vec<u8> {
     arp_request(own, Ipv4Addr::UNSPECIFIED, address)
 }
 
-pub(super) fn arp_announcement(own: HardwareAddress, address: Ipv4Addr) -> Vec<u8> {
+pub(crate) fn arp_announcement(own: HardwareAddress, address: Ipv4Addr) -> Vec<u8> {
     arp_request(own, address, address)
 }
 

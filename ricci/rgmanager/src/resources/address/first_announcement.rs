@@ -6,12 +6,11 @@ use std::net::Ipv4Addr;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::sync::LazyLock;
 
+use engine::addresses::HardwareAddress;
 use machine::links;
 use node::ethernet;
 
-const ETH_P_ARP: u16 = 0x0806;
-/// Ethernet, IPv4, the lengths of their addresses, and the code of a request (RFC 826).
-const REQUEST: [u8; 8] = [0, 1, 8, 0, 6, 4, 0, 1];
+use crate::neighbors::packets::{ETHER_TYPE_ARP, arp_announcement};
 
 /// It receives nothing. Closing it would take many milliseconds.
 static SOCKET: LazyLock<io::Result<OwnedFd>> = LazyLock::new(|| ethernet::packet_socket(0));
@@ -20,6 +19,5 @@ pub(super) fn send(address: Ipv4Addr, link: &str) -> io::Result<()> {
     let socket = SOCKET.as_ref().map_err(io::Error::kind)?;
     let link = links::named(link)?.ok_or(io::ErrorKind::NotFound)?;
     let own = link.hardware.ok_or(io::ErrorKind::Unsupported)?;
-    let packet = [&REQUEST[..], &own, &address.octets(), &[0; 6], &address.octets()].concat();
-    ethernet::broadcast(socket.as_fd(), link.index, ETH_P_ARP, &packet)
+    ethernet::broadcast(socket.as_fd(), link.index, ETHER_TYPE_ARP, &arp_announcement(HardwareAddress(own), address))
 }

@@ -86,7 +86,7 @@ pub(crate) fn place(spec: &RunSpec) -> bool {
     };
     match assign::add(address, prefix, spec.parameters.get("nic").map(String::as_str)) {
         Ok(Some(link)) => {
-            let is_announced = first_announcement::send(address, &link).is_ok();
+            let is_announced = paced_announcer().is_some() || first_announcement::send(address, &link).is_ok();
             announce(send_arp, address, &link);
             return is_announced && has_packaged_agent(spec);
         }
@@ -151,14 +151,17 @@ async fn end_announcement(address: Ipv4Addr) {
 }
 
 /// Set while cluster.conf limits the rate of ARP packets, which `send_arp` cannot do.
-static PACED_ANNOUNCER: Mutex<Option<mpsc::Sender<GuardEvent>>> = Mutex::new(None);
+fn paced_announcer() -> MutexGuard<'static, Option<mpsc::Sender<GuardEvent>>> {
+    static GUARD: Mutex<Option<mpsc::Sender<GuardEvent>>> = Mutex::new(None);
+    GUARD.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 pub(crate) fn announce_through(guard: Option<mpsc::Sender<GuardEvent>>) {
-    *PACED_ANNOUNCER.lock().unwrap_or_else(PoisonError::into_inner) = guard;
+    *paced_announcer() = guard;
 }
 
 fn announce(send_arp: &Path, address: Ipv4Addr, link: &str) {
-    if let Some(guard) = &*PACED_ANNOUNCER.lock().unwrap_or_else(PoisonError::into_inner) {
+    if let Some(guard) = &*paced_announcer() {
         return drop(guard.try_send(GuardEvent::Announce(vec![address.into()])));
     }
     let pid_file = announcer(address);
