@@ -32,7 +32,7 @@ pub enum Event {
         incarnation: Incarnation,
         boot: BootId,
         conf: ConfText,
-        intents: Option<Intents>,
+        intents: Option<Box<Intents>>,
         started: BTreeMap<ServiceName, Vec<Service>>,
     },
     /// CPG reported a membership of the group `rgmanager`. One event per confchg callback, in order.

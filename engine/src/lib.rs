@@ -18,6 +18,7 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 
 pub mod addresses;
+mod conf_history;
 pub mod database;
 mod engine;
 mod event;
@@ -31,6 +32,7 @@ mod runner;
 mod state;
 mod types;
 
+pub use conf_history::{ConfConflict, ConfHistory, KnownVersions, StoredConf};
 pub use engine::{Engine, HELD_BACK_MS, HELLO_AGAIN_MS, SILENT_FOUNDER_MS};
 pub use event::{
     Action, Event, ExitReason, FenceId, GroupMember, LeftReason, OfferId, Operation, RebootReason, Run, RunId,
@@ -57,7 +59,7 @@ pub use state::fencing::watchdogs::WatchdogPromise;
 pub use state::placement;
 pub use state::power_off::PowerOff;
 pub use state::record::{ActiveRequest, ServiceRecord};
-pub use state::replicated::{ConfConflict, Member, Offer, ReplicatedState, RequestRecord, StoredConf};
+pub use state::replicated::{Member, Offer, ReplicatedState, RequestRecord};
 pub use state::services::Services;
 pub use state::without_fencing::AddressObstacle;
 pub use types::{

@@ -234,7 +234,7 @@ pub struct Partition {
 pub struct Rejoin {
     /// Each side has confirmed the other off, so both may have run the same services.
     pub is_split_brain: bool,
-    /// Both sides have changed cluster.conf.
+    /// Both sides have changed cluster.conf. Used only while a member lacks `Feature::ConfHistory`.
     pub has_conf_conflict: bool,
     /// Operators have disabled or frozen services on the side of the sender.
     pub has_new_intents: bool,

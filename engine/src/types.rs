@@ -9,6 +9,7 @@ use model::status::FenceVerdict;
 use serde::{Deserialize, Serialize};
 
 use crate::addresses::HardwareAddress;
+use crate::conf_history::{ConfConflict, ConfHistory};
 
 /// Identifies one run of a daemon; chosen at random by the driver at start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -66,6 +67,11 @@ pub struct Intents {
     /// The members that were powered off together. Only the next formation of the cluster uses them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub powered_off: BTreeSet<NodeId>,
+    /// Unlike the fields above, these two are merged from all nodes.
+    #[serde(default, skip_serializing_if = "ConfHistory::is_empty")]
+    pub conf_history: ConfHistory,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conf_conflict: Option<ConfConflict>,
 }
 
 /// The administrator's intent for one service.

@@ -311,7 +311,7 @@ impl Engine {
                 self.me = node;
                 self.incarnation = incarnation;
                 self.boot = boot;
-                self.intents = intents;
+                self.intents = intents.map(|intents| *intents);
                 self.handle_booted(conf, started, out);
             }
             Event::MembershipChanged { members, left, joined } => {
@@ -484,7 +484,17 @@ impl Engine {
             self.runner.rename(&state.renamed);
             self.outbox.rename(&state.renamed);
         }
-        let intents = (state.intents_changed != intents_before && !state.is_alone).then(|| state.intents(conf));
+        let intents = match &self.intents {
+            _ if state.is_alone => None,
+            _ if state.intents_changed != intents_before => Some(state.intents(conf)),
+            Some(saved) if folded.saves_conf_history => Some(Intents {
+                conf_history: state.saved_conf_history(),
+                conf_conflict: state.conf_conflict.clone(),
+                ..saved.clone()
+            })
+            .filter(|next| next != saved),
+            _ => None,
+        };
         if has_switched {
             let reload_corosync = state.coordinator() == Some(self.me);
             let text = state.conf.clone();

@@ -89,10 +89,14 @@ impl Engine {
         let needed = loaded.conf.as_ref().and_then(|conf| joined.state.still_needed(conf, &joined.conf));
         findings.extend(needed.map(|refusal| about_nodes("node-taken-out-too-early", refusal)));
         if let Some(next) = &loaded.conf {
+            let without_fencing = joined
+                .state
+                .refuse_change_without_fencing(&joined.conf, next)
+                .or_else(|| joined.state.reuses_resource_of_absent_node(&joined.conf, next));
             let refusals = [
                 ("release-too-old", joined.state.too_old_member(next)),
                 ("fencing-pending", self.outlasts_wait(next)),
-                ("fencing-pending", joined.state.refuse_change_without_fencing(&joined.conf, next)),
+                ("fencing-pending", without_fencing),
                 ("quorum-lost", self.costs_quorum(next)),
                 ("name-in-use", joined.state.blocked_rename(next, &joined.conf)),
             ];
@@ -117,8 +121,12 @@ impl Engine {
 
     /// Whether this node is the one that makes the cluster's own changes to cluster.conf, and can make one now.
     pub fn may_offer_conf(&self) -> bool {
-        let is_coordinator = self.replicated().is_some_and(|state| state.coordinator() == Some(self.me));
-        is_coordinator && self.quorum_here() == LocalQuorum::Yes && self.offers.is_empty() && self.newer.is_none()
+        let Some(state) = self.replicated().filter(|state| state.coordinator() == Some(self.me)) else { return false };
+        // A further version ends a conflict, so only an operator may make it.
+        state.conf_conflict.is_none()
+            && self.quorum_here() == LocalQuorum::Yes
+            && self.offers.is_empty()
+            && self.newer.is_none()
     }
 
     /// The version of cluster.conf that this node must offer, to record the data of databases.

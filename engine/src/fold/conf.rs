@@ -70,13 +70,16 @@ impl ReplicatedState {
     pub(crate) fn drop_offer_beside_unfenced_node(&mut self, conf: &Conf, folded: &mut FoldEffects) {
         let Some(offer) = &self.offer else { return };
         let is_saved_by_lost = self.lost.keys().all(|node| offer.stored_by.contains(node));
-        if is_saved_by_lost && conf.services_without_fencing().next().is_none() {
+        let may_start_unfenced = conf.services_without_fencing().next().is_some()
+            || self.conf_history.outdated.values().any(|things| !things.is_empty());
+        if is_saved_by_lost && !may_start_unfenced {
             return;
         }
         let Some(next) = model::conf::load_view(&offer.conf.text) else { return };
         let refusal = self
             .requires_fencing_beside_absent_node(conf, &next, &offer.stored_by)
             .or_else(|| self.changes_unfenced_service(conf, &next).filter(|_| !is_saved_by_lost))
+            .or_else(|| self.reuses_resource_of_absent_node(conf, &next))
             .or_else(|| self.still_needed(&next, conf).filter(|_| self.supports(Feature::LateLosses)));
         if let Some((why, remedy)) = refusal {
             folded.offer_dropped = self.offer.take().map(|offer| (offer.conf, format!("{why}; {remedy}")));
@@ -91,6 +94,7 @@ impl ReplicatedState {
         self.fold_renames(at, renames, folded);
         self.note_instances(before, conf);
         self.note_leftovers(before, conf);
+        self.note_outdated_nodes(before, conf);
         self.end_copies(before, conf);
         self.cut_lingering_of_changed(before, conf);
         self.forget_failures_outside_domains(conf);

@@ -109,8 +109,8 @@ impl ReplicatedState {
                         None,
                     );
                     self.keep_configured_times(conf);
+                    self.record_switch(at, conf, &offer.conf, folded);
                     self.conf = offer.conf;
-                    self.resolve_conf_conflict();
                     folded.switched = Some(at);
                 }
             }

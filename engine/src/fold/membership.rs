@@ -11,6 +11,7 @@ use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
 use model::status::{FactDetail, FactKind, FactSeverity, FenceConfirmationKind, Outcome, Reason, Subject};
 
+use crate::conf_history::ConfHistory;
 use crate::fold::step::{FoldEffects, Step};
 use crate::hash::Fnv;
 use crate::message::Hello;
@@ -64,6 +65,7 @@ impl ReplicatedState {
             doubts: intents.doubts.clone(),
             attributes: Attributes::default(),
             conf_conflict: None,
+            conf_history: ConfHistory::default(),
             is_alone,
             power_off: PowerOff::default(),
             requests: Vec::new(),
@@ -99,6 +101,7 @@ impl ReplicatedState {
             (FactSeverity::Info, sentence!("Cluster {cluster} formed by {nodes}", cluster = conf.name, nodes))
         };
         folded.fact(at, Subject::Cluster, severity, FactKind::ClusterFormed, text, None);
+        state.merge_conf_histories(conf, hellos, folded);
         state.await_powered_off(at, conf, &intents.powered_off, folded);
         state
     }
@@ -324,6 +327,7 @@ impl ReplicatedState {
         if !self.supports(Feature::Lingering) {
             self.forget_unsupported_moves();
         }
+        self.merge_conf_history(conf, from, hello, folded);
         if let Some(rejoin) = rejoin {
             self.fold_rejoin(conf, (from, hello), rejoin, is_unseen, folded);
         }
@@ -465,6 +469,7 @@ impl ReplicatedState {
         self.joins = joins;
         self.unpark();
         self.note_newcomer(conf, from);
+        self.note_updated_node(from, folded);
         let name = node_name(conf, from);
         let text = sentence!("{name} joined the cluster", name);
         folded.fact(at, Subject::Node(name), FactSeverity::Info, FactKind::NodeJoined, text, None);

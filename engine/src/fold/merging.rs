@@ -2,6 +2,7 @@
 //! (decisions.md#the-two-sides-of-a-split-merge). `engine::membership::merging` has chosen that history.
 
 use model::conf::types::Conf;
+use model::feature::Feature;
 use model::ids::{NodeId, ServiceName};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
@@ -10,7 +11,7 @@ use model::status::{FactKind, FactSeverity, Reason, Subject};
 use crate::fold::step::FoldEffects;
 use crate::message::{Hello, Rejoin};
 use crate::state::record::ServiceRecord;
-use crate::state::replicated::{ConfConflict, ReplicatedState, StoredConf, node_name};
+use crate::state::replicated::{ReplicatedState, node_name};
 use crate::types::AfterStop;
 
 impl ReplicatedState {
@@ -32,8 +33,8 @@ impl ReplicatedState {
             };
             self.adopt_running(hello.at, conf, may_stay, folded);
         }
-        if rejoin.has_conf_conflict {
-            self.note_conf_conflict(conf, node, hello, folded);
+        if rejoin.has_conf_conflict && !self.supports(Feature::ConfHistory) {
+            self.note_split_conflict(conf, node, hello, folded);
         }
     }
 
@@ -89,29 +90,5 @@ impl ReplicatedState {
                 record.pause.split_brain_with = Some(node);
             }
         }
-    }
-
-    fn note_conf_conflict(&mut self, conf: &Conf, node: NodeId, hello: &Hello, folded: &mut FoldEffects) {
-        let Some((theirs, coordinator)) = hello.conf.as_ref().zip(self.coordinator()) else { return };
-        let versions = [(coordinator, &self.conf), (node, theirs)].map(|(node, conf)| StoredConf {
-            node,
-            version: conf.version,
-            digest: conf.digest.clone(),
-        });
-        self.conf_conflict = Some(ConfConflict { since: hello.at, versions });
-        let text = sentence!(
-            "cluster.conf was changed on both sides of a network split: to version {ours} on {coordinator}, and to \
-             version {theirs} on {node}",
-            ours = self.conf.version,
-            coordinator = node_name(conf, coordinator),
-            theirs = theirs.version,
-            node = node_name(conf, node)
-        );
-        folded.fact(hello.at, Subject::Cluster, FactSeverity::Warning, FactKind::ConfRefused, text, None);
-    }
-
-    /// A configuration has become active. Any other one than the two of the split is an operator's choice.
-    pub(super) fn resolve_conf_conflict(&mut self) {
-        self.conf_conflict.take_if(|conflict| conflict.versions.iter().all(|it| it.digest != self.conf.digest));
     }
 }

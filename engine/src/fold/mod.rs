@@ -6,6 +6,7 @@
 mod attributes;
 mod cluster_stop;
 mod conf;
+mod conf_history;
 mod databases;
 mod decision;
 mod fencing;

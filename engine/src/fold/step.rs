@@ -17,6 +17,8 @@ pub(crate) struct FoldEffects {
     pub(crate) finished: Vec<(RequestId, Outcome)>,
     /// When a new configuration became active.
     pub(crate) switched: Option<Time>,
+    /// The history of cluster.conf, or its conflict, must be saved.
+    pub(crate) saves_conf_history: bool,
     pub(crate) offer_dropped: Option<(ConfText, String)>,
     /// Requests that have finished, until `note_steps` has recorded them.
     pub(crate) ended: Vec<(RequestId, Outcome)>,

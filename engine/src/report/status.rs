@@ -13,6 +13,7 @@ use model::status::{
     ServiceStatus, WatchdogStatus,
 };
 
+use crate::conf_history::StoredConf;
 use crate::engine::Engine;
 use crate::engine::membership::progress::DaemonPhase;
 use crate::event::LeftReason;
@@ -118,8 +119,8 @@ impl Engine {
                 .into_iter()
                 .chain(self.fence_alarms(id))
                 .chain(self.domain_alarms(id))
-                .chain(self.conf_conflict_alarm(id))
                 .chain(self.address_alarms(id))
+                .chain(self.conf_conflict_alarms(id))
                 .collect(),
             attributes: state.map(|state| state.attributes.all_of_node(&self.name_of(id))).unwrap_or_default(),
             // Filled in by the adapters.
@@ -151,26 +152,28 @@ impl Engine {
         state.owned_by(id).filter_map(alarm).collect()
     }
 
-    /// The node has made a version of cluster.conf during a split, and the version of the other side is active.
-    fn conf_conflict_alarm(&self, id: NodeId) -> Option<Alarm> {
-        let state = self.replicated()?;
-        let conflict = state.conf_conflict.as_ref()?;
-        let unused = conflict.versions.iter().find(|it| it.node == id && it.digest != state.conf.digest)?;
-        let node = self.name_of(id);
-        let cause = sentence!(
-            "cluster.conf was changed on both sides of a network split, and the changes made on {node} \
-                 (version {version}) are not in effect",
-            version = unused.version,
-            node
-        );
-        let advice = sentence!(
-            "Compare {file} on {node} with the active version, and repeat the changes that you need. To keep the \
-             active version as it is, run:",
-            file = format!("/var/lib/cluster/conf/{}-{}.conf", unused.version, unused.digest),
-            node
-        );
-        let remedy = Alarm::remedy_with(advice, "ccs --incversion".to_owned());
-        Some(Alarm::new(AlarmKind::ConfConflict, cause, remedy, conflict.since))
+    /// The node has saved a version of cluster.conf from which the active one does not descend.
+    fn conf_conflict_alarms(&self, id: NodeId) -> Vec<Alarm> {
+        let Some(state) = self.replicated() else { return Vec::new() };
+        let Some(conflict) = &state.conf_conflict else { return Vec::new() };
+        let alarm = |unused: &StoredConf| {
+            let node = self.name_of(id);
+            let cause = sentence!(
+                "The changes in version {version} of cluster.conf on {node} are not in effect, because the active \
+                 version was made without them",
+                version = unused.version,
+                node
+            );
+            let advice = sentence!(
+                "Compare {file} on {node} with the active version, and repeat the changes that you need. To keep the \
+                 active version as it is, run:",
+                file = format!("/var/lib/cluster/conf/{}-{}.conf", unused.version, unused.digest),
+                node
+            );
+            let remedy = Alarm::remedy_with(advice, "ccs --incversion".to_owned());
+            Alarm::new(AlarmKind::ConfConflict, cause, remedy, conflict.since)
+        };
+        conflict.versions.iter().filter(|it| it.node == id && it.digest != state.conf.digest).map(alarm).collect()
     }
 
     fn watchdog(&self, id: NodeId) -> Option<WatchdogStatus> {

@@ -10,6 +10,7 @@ pub(crate) mod features;
 pub(crate) mod fencing;
 mod join_delay;
 pub(crate) mod migration;
+pub(crate) mod outdated_nodes;
 pub mod placement;
 mod positions;
 pub(crate) mod power_off;

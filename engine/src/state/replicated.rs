@@ -10,12 +10,13 @@ use model::conf::changes::renames::Renames;
 use model::conf::finding::Severity;
 use model::conf::types::Conf;
 use model::feature::OLDEST_PROTOCOL;
-use model::ids::{BootId, ConfDigest, ConfVersion, NodeId, NodeName, RequestId, ServiceName, Time};
+use model::ids::{BootId, ConfVersion, NodeId, NodeName, RequestId, ServiceName, Time};
 use model::sentence;
 use model::sentence::Sentence;
 use model::status::{Command, Outcome};
 use serde::{Deserialize, Serialize};
 
+use crate::conf_history::{ConfConflict, ConfHistory};
 use crate::state::fencing::losses::{FenceConfirmation, LostNode};
 use crate::state::fencing::watchdogs::{WatchdogPromise, watchdog_method};
 use crate::state::power_off::PowerOff;
@@ -68,9 +69,11 @@ pub struct ReplicatedState {
     pub doubts: Doubts,
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
-    /// Both sides of a split have changed cluster.conf. Kept until an operator saves a further version.
+    /// Nodes have changed cluster.conf independently. Kept until an operator saves a further version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conf_conflict: Option<ConfConflict>,
+    #[serde(default, skip_serializing_if = "ConfHistory::is_empty")]
+    pub conf_history: ConfHistory,
     #[serde(default, skip_serializing_if = "PowerOff::is_empty")]
     pub power_off: PowerOff,
     /// One of two nodes has formed this state without quorum, for the services without fencing. It is never saved or
@@ -117,21 +120,6 @@ pub struct Offer {
     pub conf: ConfText,
     pub origin: String,
     pub stored_by: BTreeSet<NodeId>,
-}
-
-/// The two versions of cluster.conf that the sides of a split have made. One of them is active.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct ConfConflict {
-    pub since: Time,
-    pub versions: [StoredConf; 2],
-}
-
-/// A version of cluster.conf, and a node that has saved it.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct StoredConf {
-    pub node: NodeId,
-    pub version: ConfVersion,
-    pub digest: ConfDigest,
 }
 
 /// A request and its result.
@@ -238,7 +226,16 @@ impl ReplicatedState {
                 .filter_map(|it| Some((it.instance().clone(), self.services.get(&it.name)?.addresses.links.clone())))
                 .collect(),
             powered_off: self.power_off.ordered.clone(),
+            conf_history: self.saved_conf_history(),
+            conf_conflict: self.conf_conflict.clone(),
         }
+    }
+
+    /// It always has the active version, from which a later edit of the file descends.
+    pub(crate) fn saved_conf_history(&self) -> ConfHistory {
+        let mut history = ConfHistory { newer: None, ..self.conf_history.clone() };
+        history.versions.add(self.conf.version, &self.conf.digest);
+        history
     }
 
     /// A node that still must be fenced, and that the configuration no longer contains: without its entry, it could

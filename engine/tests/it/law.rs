@@ -72,6 +72,7 @@ fn cluster(state: ServiceState, owner: Option<NodeId>) -> ReplicatedState {
         doubts: BTreeMap::new(),
         attributes: Default::default(),
         conf_conflict: None,
+        conf_history: engine::ConfHistory::default(),
         power_off: Default::default(),
         is_alone: false,
         requests: Vec::new(),

@@ -35,6 +35,8 @@ pub enum Feature {
     PreparedSwitchovers,
     /// The attribute `overlap` of a service.
     ServiceOverlap,
+    /// The members record the earlier versions of cluster.conf, and what absent nodes may start from theirs.
+    ConfHistory,
 }
 
 impl Feature {
@@ -48,7 +50,8 @@ impl Feature {
             | Self::LateLosses
             | Self::Lingering
             | Self::PreparedSwitchovers
-            | Self::ServiceOverlap => 13,
+            | Self::ServiceOverlap
+            | Self::ConfHistory => 13,
         }
     }
 

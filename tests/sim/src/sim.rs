@@ -929,7 +929,7 @@ impl Sim {
             incarnation: Incarnation(u64::from(pid)),
             boot: BootId(format!("boot-{id}-{}", node.boots)),
             conf: node.disk.conf.clone(),
-            intents: node.disk.intents.clone(),
+            intents: node.disk.intents.clone().map(Box::new),
             started: node.started.clone(),
         };
         node.daemon = Some(Daemon {

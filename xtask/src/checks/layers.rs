@@ -23,7 +23,7 @@ struct LayeredCrate {
 const ENGINE: LayeredCrate = LayeredCrate {
     name: "engine",
     layers: &[
-        &["types", "hash", "addresses", "database"],
+        &["types", "hash", "addresses", "database", "conf_history"],
         &["state"],
         &["event", "message"],
         &["fold", "law"],

@@ -113,7 +113,7 @@ pub enum AlarmKind {
     LinkDown,
     /// A new configuration waits for the node.
     ChangeWaits,
-    /// Both sides of a split have changed cluster.conf, and the node's version is not in use.
+    /// Nodes have changed cluster.conf independently, and the version of this one is not in use.
     ConfConflict,
     /// corosync has not completed a membership, so the node does not know the state of the cluster.
     MembershipStuck,

@@ -306,7 +306,16 @@ fn clients_return_when_a_node_joins_that_ran_a_deleted_service() {
     site.start("Yes");
     site.lose_first_host();
     let replace = "ccs --getconf | sed 's/name=\"web\" require_fencing=\"0\"/name=\"site\"/' >/root/new.conf";
-    sh(&site.cluster, 2, &format!("{replace} && ccs --apply /root/new.conf"));
+    shows(&site.cluster, 2, &format!("{replace} && ccs --apply /root/new.conf"), "while node1 is offline");
+    // The cluster cannot refuse the file with which it forms.
+    let install = "ccs -f /root/new.conf --incversion && cp /root/new.conf /etc/cluster/cluster.conf";
+    sh(&site.cluster, 2, &format!("{install} && systemctl reload rgmanager"));
+    shows(
+        &site.cluster,
+        2,
+        "clustat | grep -q service:site && fence_ack_manual -O node1 && echo confirmed",
+        "confirmed",
+    );
     site.cluster.wait_owner(2, "site", 2, SOON).unwrap();
     lab.partition(&[&[1], &[2]], &[Nic::Ring0, Nic::Ring1]).unwrap();
     site.boot_first_host_alone();

@@ -427,7 +427,7 @@ impl Driver {
             tracing::warn!("cannot save configuration {} in the list of versions: {why}", conf.version);
         }
         self.events.extend(self.databases.load());
-        self.happen(Event::Booted { node, incarnation, boot, conf, intents, started });
+        self.happen(Event::Booted { node, incarnation, boot, conf, intents: intents.map(Box::new), started });
         self.inherit_lease();
         for change in take_over::take_attributes(&self.options) {
             self.set_attribute(change, tokio::sync::oneshot::channel().0);
