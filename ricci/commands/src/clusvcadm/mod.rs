@@ -8,6 +8,7 @@ mod plan;
 mod progress;
 mod rebalance;
 mod risks;
+mod split;
 
 use std::process::ExitCode;
 
@@ -131,6 +132,7 @@ fn run(job: &Job) -> Result<u8, RequestError> {
     if job.plan {
         return plan::show(&mut client, command(job, target.as_ref()), job.output);
     }
+    split::warn(&status, &command(job, target.as_ref()));
     say(&opening);
     let request = request(&status, command(job, target.as_ref()));
     let progress = (job.output == Output::Text && job.wait).then(|| Progress::follow(&job.service, &opening)).flatten();
@@ -286,6 +288,7 @@ fn run_lock(action: LockAction, output: Output) -> Result<u8, RequestError> {
         LockAction::Query => status.locked,
         LockAction::Lock | LockAction::Unlock => {
             let command = if action == LockAction::Lock { Command::Lock } else { Command::Unlock };
+            split::warn(&status, &command);
             let answer = carry_out(DEFINITION.program, client, request(&status, command), true)
                 .map_err(|RequestError(why)| failed(&why))?;
             if let Some(finished) = answer.finished.filter(|finished| finished.code.exit_status() != 0) {
@@ -323,6 +326,7 @@ fn run_standby(node: &str, standby: bool, output: Output) -> Result<u8, RequestE
     let name = NodeName::from(node);
     let command = if standby { Command::Standby { node: name } } else { Command::Unstandby { node: name } };
     warn_of_trials(&status, std::slice::from_ref(&command));
+    split::warn(&status, &command);
     let answer = carry_out(DEFINITION.program, client, request(&status, command), true)
         .map_err(|RequestError(why)| failed(&why))?;
     if let Some(finished) = answer.finished.filter(|finished| finished.code.exit_status() != 0) {

@@ -96,6 +96,13 @@ fn two_hosts_without_fencing_merge_and_the_service_keeps_running() {
         cluster.lab.cut(standby, &[Nic::Ring0], CableFault::Carrier).unwrap();
         shows(&cluster, owner, "clustat", &format!("fence_ack_manual node{standby}"));
         shows(&cluster, standby, "clustat", &format!("fence_ack_manual node{owner}"));
+        // The service is not frozen, so this changes nothing.
+        let said = sh(&cluster, standby, "clusvcadm -U web 2>&1 || true");
+        let warning = format!(
+            "Warning: cannot reach node{owner}. If the network is split, this command has no effect there until the \
+             nodes reconnect.\nservice:web may still be running on node{owner}.\n"
+        );
+        assert!(said.starts_with(&warning), "{said}");
         cluster.lab.heal().unwrap();
         (1..=2).for_each(|host| cluster.wait_members(host, &[1, 2], SOON).unwrap());
         cluster.wait_owner(standby, "web", owner, SOON).unwrap();
