@@ -17,6 +17,7 @@ mod databases;
 mod fake_systemd;
 mod fast_detection;
 mod fencing;
+mod hangs;
 mod membership;
 mod neighbors;
 mod options;

@@ -55,6 +55,9 @@ struct Arguments {
     /// Close the copy of the watchdog that systemd keeps, unless the node must reset. For the unit.
     #[arg(long, conflicts_with = "leave")]
     release_watchdog: bool,
+    /// Record that systemd has killed a hung daemon. For the unit.
+    #[arg(long, conflicts_with_all = ["leave", "release_watchdog"])]
+    record_hang: bool,
     /// Read one block of a device. For the check of a file system.
     #[arg(long, hide = true)]
     read_block: Option<PathBuf>,
@@ -83,6 +86,9 @@ fn main() -> ExitCode {
         return code;
     }
     log::start();
+    if arguments.record_hang {
+        return record_hang(&arguments.socket);
+    }
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(WORKER_THREADS).enable_all().build();
     let runtime = match runtime {
         Ok(runtime) => runtime,
@@ -122,6 +128,11 @@ fn main() -> ExitCode {
             }
         }
     }
+}
+
+fn record_hang(socket: &Path) -> ExitCode {
+    let recorded = startup::record_hang(socket).inspect_err(|error| tracing::error!("cannot record the hang: {error}"));
+    recorded.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
 fn options(arguments: Arguments) -> Options {

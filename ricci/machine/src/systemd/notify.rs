@@ -1,4 +1,4 @@
-//! Messages of a unit's program to systemd (sd_notify(3)): its status line, and its store of file descriptors.
+//! Messages of a unit's program to systemd (sd_notify(3)): its status line, its keepalives, and its store of file descriptors.
 //!
 //! systemd never answers. Nothing is sent if it has not started this program.
 
@@ -17,6 +17,17 @@ const SEND_WAIT: Duration = Duration::from_millis(200);
 /// Sets the line that `systemctl status` shows.
 pub fn status(text: &str) {
     send(&format!("STATUS={text}"), &[]);
+}
+
+/// Whether systemd has started this program, and accepts its messages.
+pub fn is_available() -> bool {
+    std::env::var_os("NOTIFY_SOCKET").is_some()
+}
+
+/// Asks systemd to kill this program unless it calls this again within `limit`. `None` withdraws that. The unit needs
+/// no `WatchdogSec=`.
+pub fn watch(limit: Option<Duration>) {
+    send(&format!("WATCHDOG_USEC={}", limit.unwrap_or_default().as_micros()), &[]);
 }
 
 /// Asks systemd to keep a copy of a descriptor until it is removed or the unit stops. Returns whether it was asked.

@@ -92,6 +92,11 @@ impl Paths {
         self.corosync_dir().join("authkey")
     }
 
+    /// Exists while rgmanager tests whether its disk responds.
+    pub fn disk_test(&self) -> PathBuf {
+        self.intents.with_file_name("disk-test")
+    }
+
     /// Exists while this node runs a fence method.
     pub fn fence_note(&self) -> PathBuf {
         self.intents.with_file_name("fencing.json")

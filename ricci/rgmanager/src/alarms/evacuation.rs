@@ -1,6 +1,7 @@
 //! Moves services away from a node whose corosync cannot save its state. That corosync exits at the next change of the
-//! membership, which would take the services down just when another node is missing. Also moves a service
-//! whose replicated folder has lost its disk here, so that it depends on one node instead of two.
+//! membership, which would take the services down just when another node is missing. Also moves them if rgmanager
+//! keeps hanging, and moves a service whose replicated folder has lost its disk here, so that it depends on one node
+//! instead of two.
 //!
 //! Uses the requests of operators, so all their rules apply. A service stays if no healthy node can run it.
 
@@ -21,7 +22,11 @@ pub(crate) struct Evacuation {
 }
 
 fn is_failing(node: &NodeStatus) -> bool {
-    node.alarms.iter().any(|alarm| alarm.kind == AlarmKind::CorosyncStateUnwritable)
+    has_alarm(node, AlarmKind::CorosyncStateUnwritable) || has_alarm(node, AlarmKind::DaemonHangs)
+}
+
+fn has_alarm(node: &NodeStatus, kind: AlarmKind) -> bool {
+    node.alarms.iter().any(|alarm| alarm.kind == kind)
 }
 
 fn has_lost_disk(service: &ServiceStatus, node: &NodeStatus) -> bool {
@@ -64,7 +69,8 @@ impl Evacuation {
                 true => Command::Migrate { service, to },
                 false => Command::Relocate { service, to: Some(to) },
             };
-            let origin = format!("rgmanager@{} (disk not writable)", local.name);
+            let why = if has_alarm(local, AlarmKind::DaemonHangs) { "repeated hangs" } else { "disk not writable" };
+            let origin = format!("rgmanager@{} ({why})", local.name);
             requests.push(Request { id: RequestId(uuid::Uuid::new_v4().to_string()), command, origin });
         }
         requests

@@ -37,6 +37,7 @@ pub(super) use self::links::DeadLinks;
 use super::membership::leaving;
 use super::options::Options;
 use super::resources::kernel_events::NodeChange;
+use crate::hangs;
 use crate::resources::units::Servers;
 use machine::clock::Clock;
 
@@ -55,6 +56,7 @@ pub(super) enum AlarmSource {
     Folders,
     FenceLogins,
     FenceSwitches,
+    Hangs,
     Leaving,
     Links,
     LostAddresses,
@@ -99,6 +101,15 @@ pub(super) struct Alarms {
     tasks: JoinSet<()>,
 }
 
+/// Raises the alarm about the hangs of earlier daemons for this long.
+async fn report_hangs(context: Context, time: std::time::Duration) {
+    let alarm = hangs::record::alarm(&context.node, context.clock.now());
+    // Sending fails only if the driver has ended.
+    let _ = context.reports.send(AlarmReport::Found(AlarmSource::Hangs, vec![alarm])).await;
+    tokio::time::sleep(time).await;
+    let _ = context.reports.send(AlarmReport::Found(AlarmSource::Hangs, Vec::new())).await;
+}
+
 impl Alarms {
     /// Nothing is checked before [`Alarms::start`].
     pub(super) fn new(clock: Clock, options: &Options) -> (Self, mpsc::Receiver<AlarmReport>) {
@@ -131,6 +142,9 @@ impl Alarms {
         self.tasks.spawn(balancers::run(context.clone(), self.conf.subscribe()));
         self.tasks.spawn(fence_logins::run(context.clone(), local, self.conf.subscribe()));
         self.tasks.spawn(disks::run(context.clone(), options.paths.clone()));
+        if let Some(time) = hangs::record::alarm_time(&options.socket) {
+            self.tasks.spawn(report_hangs(context.clone(), time));
+        }
         self.tasks.spawn(exchange::run(self.sent.subscribe(), context.reports.clone()));
         self.tasks.spawn(planned_work::run(context.clone(), servers.down.subscribe()));
         self.tasks.spawn(drop_ins::run(context.clone(), servers.drop_ins.lasting_faults.subscribe()));

@@ -19,6 +19,7 @@ use super::{admission, sleep};
 use crate::control::socket;
 use crate::fencing::watchdog::Watchdog;
 pub use crate::fencing::watchdog::release as release_watchdog;
+pub use crate::hangs::record::add as record_hang;
 pub use crate::options::{Options, StartError};
 use crate::resources::units::drop_ins;
 use crate::resources::{agents, orphaned_agents};

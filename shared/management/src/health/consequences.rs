@@ -25,6 +25,7 @@ pub(super) fn of_alarm(node: &NodeName, alarm: &Alarm) -> Option<Sentence> {
         }
         AlarmKind::Folder => sentence!("Disk writes by {name} can fail or be lost", name = service?),
         AlarmKind::CorosyncStateUnwritable => sentence!("{node} can drop out of the cluster", node),
+        AlarmKind::DaemonHangs => sentence!("A service that fails on {node} may be recovered late", node),
         AlarmKind::FilesUnwritable => sentence!("{node} will lose unsaved cluster changes when it restarts", node),
         AlarmKind::ReleaseTooOld => sentence!("{node} cannot apply the cluster configuration", node),
         AlarmKind::LinkDown => sentence!("Another network failure can cut off {node}", node),

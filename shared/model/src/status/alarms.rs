@@ -119,6 +119,8 @@ pub enum AlarmKind {
     MembershipStuck,
     /// The node has stopped its corosync for a while, because it could not join the others and disturbed them.
     Withdrawn,
+    /// systemd has replaced a hung rgmanager several times, so the node moves its services away.
+    DaemonHangs,
     /// The node is leaving the cluster, and waits for a service that is frozen or does not stop.
     LeaveWaits,
     /// The files of a service differ between the node and another, or cannot be compared.

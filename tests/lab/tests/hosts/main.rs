@@ -43,6 +43,7 @@ mod fresh;
 mod guests;
 mod guides;
 mod half_broken;
+mod hangs;
 mod heartbeat;
 mod help;
 mod identity;

@@ -6,6 +6,9 @@ use lab::{CableFault, Endpoint, Nic, wait_for};
 
 use crate::advice::{SOON, cause, follow, no_problem, sh, shows};
 
+/// A daemon then stays hung, as one does that waits for its disk.
+const KEEP_HUNG_DAEMONS: &str = "systemctl service-watchdogs no";
+
 /// The others can form the cluster and start the service before node1 has booted.
 fn form_with_web_on_node1(cluster: &Cluster) -> Result<()> {
     if cluster.formed()? != 1 {
@@ -38,6 +41,9 @@ fn one_pair_is_cut(deaf: usize, unheard: usize) -> Result<()> {
     let signal = |host, name| sh(&cluster, host, &format!("systemctl kill --kill-who=main -s {name} rgmanager"));
     sh(&cluster, 1, "clusvcadm -r web -m node3");
     // A node of an earlier release does not withdraw, and neither does one whose rgmanager hangs.
+    for host in [unheard, deaf] {
+        sh(&cluster, host, KEEP_HUNG_DAEMONS);
+    }
     signal(unheard, "STOP");
     signal(deaf, "STOP");
     drop_packets(&cluster, deaf, unheard);
@@ -111,6 +117,7 @@ fn lost_reserves_and_waiting_changes_are_named_and_repaired() {
     follow(&cluster, 1, "link-down");
     no_problem(&cluster);
 
+    sh(&cluster, 3, KEEP_HUNG_DAEMONS);
     sh(&cluster, 3, "systemctl kill --kill-who=main -s STOP rgmanager");
     sh(&cluster, 1, "ccs --incversion >/run/said 2>&1 &");
     for (host, line) in [(2, "clustat --problems"), (1, "cat /run/said")] {

@@ -66,6 +66,7 @@ use crate::databases::poolers::Poolers;
 use crate::fast_detection::{Heartbeats, Power};
 use crate::fencing::attempt_note::FenceNote;
 use crate::fencing::watchdog::Watchdog;
+use crate::hangs::keepalive::Keepalive;
 use crate::membership::leaving::LeaveReporter;
 use crate::membership::{pauses, qdevice};
 use crate::options::{Options, StartError};
@@ -436,6 +437,7 @@ impl Driver {
             tracing::info!("leaving the cluster: the unit was stopped during a reload");
             self.leave();
         }
+        let mut keepalive = Keepalive::start(&self.options)?;
         let reason = loop {
             self.settle();
             self.pass_on_leave();
@@ -449,12 +451,14 @@ impl Driver {
             if !self.shutdown.starving {
                 self.feed_watchdog();
             }
+            keepalive.report(|| self.hang_limit());
             if let Some(reason) = self.shutdown.exit.take() {
                 break reason;
             }
-            let woken = self.wait(&mut reports).await;
+            let woken = self.wait(&mut reports, keepalive.due()).await;
             self.take(woken, &mut reports);
         };
+        drop(keepalive);
         self.record_clean_leave(node, &reason);
         let is_of_rm = self.conf.model.as_ref().is_some_and(|conf| conf.rm.watchdog.is_some());
         if !self.shutdown.starving && (leaves_nothing_running(&reason) || !is_of_rm) {
@@ -477,7 +481,7 @@ impl Driver {
         Ok(reason)
     }
 
-    async fn wait(&mut self, reports: &mut Reports) -> LoopEvent {
+    async fn wait(&mut self, reports: &mut Reports, keepalive_due: Option<Instant>) -> LoopEvent {
         let timer = self.engine.next_timeout(self.clock.now()).map(|time| self.clock.instant_of(time));
         let retry = (!self.connection.outbox.is_empty()).then(|| Instant::now() + OUTBOX_RETRY);
         // The tasks that have ended are collected here; they have reported by their channels.
@@ -508,6 +512,7 @@ impl Driver {
             () = at(self.lost_addresses.due()) => LoopEvent::AddressesDue,
             () = at(self.fence_checks.due) => LoopEvent::FenceChecksDue,
             () = at(self.evidence.due) => LoopEvent::EvidenceDue,
+            () = at(keepalive_due) => LoopEvent::Ignored,
             () = at(self.conf.record_due) => LoopEvent::Ignored,
             () = at(self.watchdog.due().filter(|_| !self.shutdown.starving)) => LoopEvent::Ignored,
             _ = reports.terminate.recv() => LoopEvent::LeaveWanted("SIGTERM"),

@@ -19,6 +19,7 @@ use crate::alarms::{AlarmReport, AlarmSource};
 use crate::control::socket::Question;
 use crate::daemon::reboot;
 use crate::fencing::watchdog::WatchdogError;
+use crate::hangs::keepalive;
 
 /// Pause before a watchdog that could not be armed is tried again.
 const RETRY: Duration = Duration::from_secs(10);
@@ -76,6 +77,12 @@ impl Driver {
             self.shutdown.starving = true;
             reboot::now(&self.options.sysrq);
         }
+    }
+
+    /// After which time systemd replaces a hung daemon. `None`: the device resets the node instead.
+    pub(super) fn hang_limit(&self) -> Option<Duration> {
+        let conf = self.conf.model.as_ref().filter(|_| !self.watchdog.is_armed())?;
+        Some(keepalive::limit(conf, self.reported.times_seen))
     }
 
     pub(super) fn lease_watchdog(&mut self, until: Option<Time>) {

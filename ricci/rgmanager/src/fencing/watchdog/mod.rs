@@ -217,6 +217,11 @@ impl Watchdog {
         let _ = std::fs::remove_file(&self.record);
     }
 
+    /// Whether a device resets the node if the daemon hangs.
+    pub(crate) fn is_armed(&self) -> bool {
+        self.armed.is_some()
+    }
+
     /// The device, if it is armed as a fence method.
     pub(crate) fn fencing(&self) -> Option<&WatchdogDevice> {
         self.fencing.as_ref()

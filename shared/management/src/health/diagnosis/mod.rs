@@ -87,6 +87,7 @@ impl Cause {
             AlarmKind::ChangeWaits => "change-waits",
             AlarmKind::ConfConflict => "conf-conflict",
             AlarmKind::MembershipStuck => "membership-stuck",
+            AlarmKind::DaemonHangs => "daemon-hangs",
             AlarmKind::LeaveWaits => "leave-waits",
             AlarmKind::Withdrawn => "withdrawn",
             AlarmKind::Files => "files-differ",
