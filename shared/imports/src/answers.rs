@@ -20,6 +20,10 @@ pub(crate) const ADDRESS_OF: &str = "address-of-";
 /// The key of the answer that gives all suitable services `require_fencing="0"`. With `-SERVICE`, it concerns one.
 pub(crate) const WITHOUT_FENCING: &str = "without-fencing";
 
+/// The key of the answer that gives the gateway of the services without fencing, or `none`.
+pub const GATEWAY: &str = "gateway";
+pub(crate) const NO_GATEWAY: &str = "none";
+
 /// Answers by the key of their control: `yes` or `no` for a switch, otherwise a text. An empty one keeps the default.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Answers(pub BTreeMap<String, String>);
@@ -32,8 +36,18 @@ impl Answers {
             || Self::is_about_fencing(word)
     }
 
-    /// Whether the key is `without-fencing`, for all services or for one.
+    /// Whether `KEY=VALUE` gives the file or the new name of a node that is called like the key.
+    pub fn names_node(key: &str, value: &str) -> bool {
+        key == GATEWAY && value != NO_GATEWAY && value.parse::<std::net::IpAddr>().is_err()
+    }
+
+    /// Whether the key belongs to the services without fencing. Every format has these keys.
     pub fn is_about_fencing(key: &str) -> bool {
+        key == GATEWAY || Self::waives_fencing(key)
+    }
+
+    /// Whether the key is `without-fencing`, for all services or for one.
+    pub(crate) fn waives_fencing(key: &str) -> bool {
         key.strip_prefix(WITHOUT_FENCING).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
     }
 

@@ -20,7 +20,7 @@ mod without_fencing;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-pub use answers::Answers;
+pub use answers::{Answers, GATEWAY};
 pub use report::Report;
 use report::SourceLocation;
 pub use result::{Import, ImportedGroup};

@@ -1,20 +1,23 @@
 //! Offers `require_fencing="0"` for each imported service that qualifies, and applies the answers. Independent of the
-//! format. Without an answer, nothing changes.
+//! format. Without an answer, nothing changes. Like those of a template, such services get a client check and the
+//! gateway as a connectivity target.
 
 use std::collections::BTreeMap;
 
-use model::conf::edit::apply_all;
+use model::conf::cluster::gateway;
+use model::conf::edit::{ResourceSpec, ServiceSpec, apply_all};
+use model::conf::services::client_checks::{self, main_check, serving, suggested_kind};
 use model::conf::services::without_fencing::REQUIRE_FENCING;
 use model::conf::types::{Conf, Service};
-use model::conf::{Edit, new_document, view};
+use model::conf::{Document, Edit, new_document, view};
 use model::ids::{NodeName, ServiceName};
 use model::sentence;
 use model::sentence::Sentence;
 
-use crate::answers::WITHOUT_FENCING;
+use crate::answers::{GATEWAY, NO_GATEWAY, WITHOUT_FENCING};
 use crate::report::{Control, Question, SourceLocation, short};
 use crate::specs::changes;
-use crate::{Answers, Report};
+use crate::{Answers, File, Report};
 
 /// The services that an import has given `require_fencing="0"`.
 #[derive(Debug, Default)]
@@ -66,10 +69,10 @@ pub fn could_do_without_fencing(conf: &Conf) -> bool {
     !conf.needs_fencing() && !conf.has_fence_methods()
 }
 
-fn read(nodes: &[NodeName], edits: &[Edit]) -> Option<Conf> {
+fn read(nodes: &[NodeName], edits: &[Edit]) -> Option<(Conf, Document)> {
     let mut document = new_document("import", nodes).ok()?;
     apply_all(&mut document, edits).ok()?;
-    view::read(&document).0
+    Some((view::read(&document).0?, document))
 }
 
 /// Asks if a node has no fence method. `edits`: the rest of the import.
@@ -80,12 +83,12 @@ pub(crate) fn offer(
     place: SourceLocation,
     report: &mut Report,
 ) -> Choice {
-    let is_answered = answers.0.keys().any(|key| Answers::is_about_fencing(key) && answers.text(key).is_some());
+    let is_answered = answers.0.keys().any(|key| Answers::waives_fencing(key) && answers.text(key).is_some());
     let fenced = edits.iter().filter(|edit| matches!(edit, Edit::SetFenceMethods { .. })).count();
     if nodes.len() < 2 || (fenced >= nodes.len() && !is_answered) {
         return Choice::default();
     }
-    let Some(mut conf) = read(nodes, edits) else { return Choice::default() };
+    let Some((mut conf, document)) = read(nodes, edits) else { return Choice::default() };
     skip_fencing(&mut conf, |_| true);
     let qualified = Vec::from_iter(conf.services_without_fencing().map(|service| service.name.clone()));
     if !qualified.is_empty() {
@@ -96,19 +99,73 @@ pub(crate) fn offer(
         let text = sentence!("{service} needs fencing: {why}", service = short(service.bare()), why);
         report.warning(place, "fencing-required", text, "the service fails over only if its node can be fenced");
     }
-    let edit = |name: &ServiceName| Edit::SetService {
-        name: name.clone(),
-        attributes: changes([(REQUIRE_FENCING, "0")]),
-        resources: None,
+    let edit = |service: &Service| {
+        let check = client_check(&conf, service, place, report);
+        let spec = ServiceSpec::read(&document, &service.name).zip(check);
+        let resources = spec.map(|(spec, check)| [spec.resources, vec![check]].concat());
+        Edit::SetService { name: service.name.clone(), attributes: changes([(REQUIRE_FENCING, "0")]), resources }
     };
-    let edits = Vec::from_iter(conf.services_without_fencing().map(|service| edit(&service.name)));
+    let mut edits = Vec::from_iter(conf.services_without_fencing().map(edit));
     if edits.is_empty() {
         return Choice::default();
     }
+    edits.extend(ask_for_gateway(&conf, answers, place, report));
     if conf.is_set_up_without_fencing() {
         report.set_default("fencing", "no fence method; no service waits for fencing");
     }
     Choice { edits, conf: Some(conf) }
+}
+
+/// The check that fits the first known server of the service. The report says if there is none.
+fn client_check(conf: &Conf, service: &Service, place: SourceLocation, report: &mut Report) -> Option<ResourceSpec> {
+    if !service.checks.is_empty() {
+        return None;
+    }
+    let known = serving(conf, service).find_map(|server| {
+        let kind = suggested_kind(&server.tree)?;
+        Some((kind, client_checks::defaults(kind, &server.tree).1?))
+    });
+    let default = match known {
+        Some((kind, port)) => sentence!("a client check of the type {kind} on port {port}", kind = kind.name(), port),
+        None => sentence!("no client check, because the files do not show the server's protocol and port"),
+    };
+    let text = sentence!(
+        "Which request shows that {service} serves its clients? Without a client check, the service stays on a node \
+         that hangs.",
+        service = short(service.name.bare())
+    );
+    let text = text.into();
+    let default = default.into();
+    report.questions.push(Question { unit: None, rule: "client-check", place, text, default, controls: Vec::new() });
+    known.map(|(kind, port)| main_check(kind, Some(port)))
+}
+
+/// The files do not show the gateway. A take-over finds it on the nodes.
+fn ask_for_gateway(conf: &Conf, answers: &Answers, place: SourceLocation, report: &mut Report) -> Vec<Edit> {
+    if !gateway::is_missing(conf) {
+        return Vec::new();
+    }
+    let text = sentence!(
+        "Which gateway should the nodes ping to test their own network? It must be in the network of the floating IP \
+         addresses, and answer pings from every node."
+    );
+    let default = match gateway::is_proposed(conf) && place.file != File::HaCf {
+        true => sentence!("none in the imported file; ccs --take-over adds the default gateway of the nodes"),
+        false => sentence!("no gateway"),
+    };
+    let controls = vec![Control { key: GATEWAY.to_owned(), label: "Gateway to check".into(), is_switch: false }];
+    let text = text.into();
+    let default = default.into();
+    report.questions.push(Question { unit: None, rule: GATEWAY, place, text, default, controls });
+    let Some(answer) = answers.text(GATEWAY).filter(|answer| !answer.eq_ignore_ascii_case(NO_GATEWAY)) else {
+        return Vec::new();
+    };
+    let Ok(address) = answer.parse() else {
+        let text = sentence!("{address} is not an IP address", address = short(answer));
+        report.warning(place, "answer-unused", text, "the default applies");
+        return Vec::new();
+    };
+    gateway::edits(conf, address)
 }
 
 /// The answer for one service wins over that for all.

@@ -146,3 +146,69 @@ fn service_that_starts_after_a_disk_is_not_offered() {
     let import = from_pacemaker("<rsc_order id='o' first='data' then='mail' kind='Optional'/>", &[ALL]);
     assert_eq!(without_fencing(&import), ["web"], "{}", conf(&import));
 }
+
+const GATEWAY: (&str, &str) = ("gateway", "192.0.2.254");
+
+/// The import of a keepalived pair whose instance tracks this script.
+fn tracking(script: &str, weight: &str, pairs: &[(&str, &str)]) -> Import {
+    let text = format!(
+        "vrrp_script up {{\n script \"{script}\"\n {weight}\n}}\n\
+         vrrp_instance www {{\n interface eth0\n track_script {{ up }}\n virtual_ipaddress {{ 192.0.2.80/24 }}\n}}\n\
+         vrrp_instance mail {{\n interface eth0\n virtual_ipaddress {{ 192.0.2.81/24 }}\n}}\n"
+    );
+    keepalived::import(&["a", "b"].map(|node| NodeFiles::single(node, &text)), &answers(pairs))
+}
+
+#[test]
+fn known_server_gets_a_client_check_and_the_report_names_the_services_without_one() {
+    let nginx = "/usr/bin/systemctl is-active nginx";
+    for import in [tracking(nginx, "", &[ALL]), from_heartbeat("a 192.0.2.80/24 nginx", &[ALL])] {
+        assert_values(&import, &[("rm/service/clientcheck", "type", &["http"])]);
+        assert_eq!(default_of(&import, "client-check"), "a client check of the type http on port 80");
+    }
+    assert!(!conf(&tracking(nginx, "", &[])).contains("clientcheck"));
+    let unknown = from_pacemaker("", &[ALL]);
+    assert!(!conf(&unknown).contains("clientcheck") && default_of(&unknown, "client-check").starts_with("no client"));
+}
+
+#[test]
+fn every_format_takes_the_gateway_as_an_answer() {
+    let pairs = [ALL, GATEWAY];
+    let imports = [
+        from_keepalived(&["a", "b"], "", &pairs),
+        from_heartbeat("a 192.0.2.80/24", &pairs),
+        from_pacemaker("", &pairs),
+    ];
+    for import in imports {
+        assert_values(&import, &[("rm/connectivity/target", "address", &["192.0.2.254"])]);
+        assert!(!rules(&import).contains(&"answer-unused"));
+    }
+    for (pairs, is_unused) in [
+        (&[ALL][..], false),
+        (&[ALL, ("gateway", "none")], false),
+        (&[ALL, ("gateway", "gw")], true),
+        (&[GATEWAY], true),
+    ] {
+        let import = from_keepalived(&["a", "b"], "", pairs);
+        assert!(!conf(&import).contains("<target"), "{pairs:?}");
+        assert_eq!(rules(&import).contains(&"answer-unused"), is_unused, "{pairs:?}");
+    }
+}
+
+#[test]
+fn gateway_joins_weighted_checks_but_not_a_ping() {
+    let weighted = tracking("/usr/local/bin/role", "weight 20", &[ALL, GATEWAY]);
+    assert_values(
+        &weighted,
+        &[
+            ("rm/connectivity/target", "command", &["/usr/local/bin/role", ""]),
+            ("rm/connectivity/target", "weight", &["20", ""]),
+            ("rm/service", "targets", &["up,gateway", "gateway"]),
+        ],
+    );
+    let pinging = tracking("/bin/ping -c1 192.0.2.1", "", &[ALL]);
+    assert_eq!(
+        (values(&pinging, "rm/connectivity/target", "address"), default_of(&pinging, "gateway")),
+        (vec!["192.0.2.1".to_owned()], "")
+    );
+}

@@ -1,6 +1,8 @@
 //! The further client checks of a new service: one for a page that needs its back end, and one for each other port on
 //! which its server answers. They report, and judge planned work. They cause no recovery.
 
+use std::net::IpAddr;
+
 use management::formats::page::Page;
 use management::wire::servers::{InspectServer, Port, PortAnswer, Profile};
 use model::agents::servers::unit_of;
@@ -13,7 +15,7 @@ use model::sentence;
 use model::sentence::{Sentence, Text};
 
 use super::input::{ServiceFromTemplate, ServiceTemplate, resource};
-use crate::runner::cluster::model;
+use crate::runner::cluster::{Cluster, model};
 use crate::runner::context::Context;
 use crate::runner::entries::FieldError;
 use crate::runner::failure::{Failure, Result};
@@ -65,26 +67,30 @@ pub(super) fn of_page(wanted: &ServiceFromTemplate, first: Option<(CheckKind, u1
     Some(reporting(wanted, (kind, port), &own))
 }
 
-/// Another node sends the requests, so that a port behind a firewall gets no check.
-async fn answers(
-    ctx: &Context<'_>,
-    wanted: &ServiceFromTemplate,
-    units: &[String],
-    owner: &NodeName,
-) -> Result<(Vec<Port>, Vec<PortAnswer>)> {
-    let listing = InspectServer { running: true, ..InspectServer::default() };
-    let running = ctx.cluster.call(owner, calls::INSPECT_SERVER, &listing).await?.running.unwrap_or_default();
-    let is_own = |server: &Profile| units.iter().any(|unit| *unit == server.unit || server.parts.contains(unit));
-    let ports: Vec<_> = running.into_iter().filter(is_own).flat_map(|server| server.ports).collect();
-    if ports.is_empty() {
-        return Ok((ports, Vec::new()));
+/// Finds out what the ports of running servers answer at the address of their service.
+pub(crate) struct PortTest<'a> {
+    pub(crate) units: &'a [String],
+    pub(crate) address: Option<IpAddr>,
+    pub(crate) is_web: bool,
+    pub(crate) owner: &'a NodeName,
+    /// Sends the requests. If that is another node, a port behind a firewall gets no check.
+    pub(crate) client: &'a NodeName,
+}
+
+impl PortTest<'_> {
+    pub(crate) async fn run(&self, cluster: &dyn Cluster) -> Result<(Vec<Port>, Vec<PortAnswer>)> {
+        let Self { units, address, is_web, owner, client } = *self;
+        let listing = InspectServer { running: true, ..InspectServer::default() };
+        let running = cluster.call(owner, calls::INSPECT_SERVER, &listing).await?.running.unwrap_or_default();
+        let is_own = |server: &Profile| units.iter().any(|unit| *unit == server.unit || server.parts.contains(unit));
+        let ports: Vec<_> = running.into_iter().filter(is_own).flat_map(|server| server.ports).collect();
+        if ports.is_empty() {
+            return Ok((ports, Vec::new()));
+        }
+        let requests = InspectServer { address, ports, is_web, ..InspectServer::default() };
+        let answers = cluster.call(client, calls::INSPECT_SERVER, &requests).await?.answers;
+        Ok((requests.ports, answers))
     }
-    let view = ctx.cluster.view().await;
-    let nodes = ctx.cluster.nodes().await?;
-    let client = nodes.iter().find(|node| *node != owner && view.is_member(node)).unwrap_or(owner);
-    let requests = InspectServer { address: wanted.ip(), ports, is_web: is_web(wanted), ..InspectServer::default() };
-    let answers = ctx.cluster.call(client, calls::INSPECT_SERVER, &requests).await?.answers;
-    Ok((requests.ports, answers))
 }
 
 fn name_of(answer: &PortAnswer) -> String {
@@ -92,7 +98,7 @@ fn name_of(answer: &PortAnswer) -> String {
 }
 
 /// The answers that prove more than these checks; those of a protocol first.
-fn beyond<'a>(answers: &'a [PortAnswer], checks: &[ClientCheck]) -> Vec<&'a PortAnswer> {
+pub(crate) fn beyond<'a>(answers: &'a [PortAnswer], checks: &[ClientCheck]) -> Vec<&'a PortAnswer> {
     let covers = |check: &ClientCheck, answer: &PortAnswer| {
         check.port == Some(answer.port) && (check.kind != CheckKind::Tcp || answer.kind == CheckKind::Tcp)
     };
@@ -116,7 +122,10 @@ pub(super) async fn add_for_ports(
     let owner = view.live().and_then(|status| status.service(name)?.owner.as_ref());
     let Some((service, owner)) = conf.service(name).zip(owner) else { return Ok(Vec::new()) };
     let units: Vec<String> = start_order::start_order(service).into_iter().filter_map(unit_of).collect();
-    let (ports, answers) = match answers(ctx, wanted, &units, owner).await {
+    let nodes = ctx.cluster.nodes().await?;
+    let client = nodes.iter().find(|node| *node != owner && view.is_member(node)).unwrap_or(owner);
+    let test = PortTest { units: &units, address: wanted.ip(), is_web: is_web(wanted), owner, client };
+    let (ports, answers) = match test.run(ctx.cluster).await {
         Err(error @ Failure::Ricci(_)) => {
             return Ok(vec![
                 sentence!("the other ports of the service were not tested: {why}", why = error.text()).into(),

@@ -20,6 +20,7 @@ use model::sentence::Text;
 use schemars::JsonSchema;
 
 use super::input::{ResolvedValues, ServiceFromTemplate, ServiceTemplate, distinct};
+use super::second_address;
 
 /// An error prevents the service from being created. A warning must be accepted.
 // Only a name in the schemas of the API.
@@ -461,7 +462,7 @@ pub(super) fn of_services(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
         let theirs = used(other);
         let service = other.name.bare();
         let is_taken = |thing: &&FootprintItem| theirs.iter().any(|their| their == *thing || their.collides(thing));
-        let thing = ours.iter().filter(is_taken).find_map(|thing| match thing {
+        let things = ours.iter().filter(is_taken).filter_map(|thing| match thing {
             FootprintItem::Disk(device) => Some(device.clone()),
             FootprintItem::Address(address) => Some(address.to_string()),
             FootprintItem::MountPoint { path, .. } if meets => Some(path.clone()),
@@ -469,8 +470,10 @@ pub(super) fn of_services(conf: &Conf, name: &ServiceName) -> Vec<Finding> {
             FootprintItem::Server { agent, .. } if meets => Some(agent.clone()),
             _ => None,
         });
+        let (shared, taken): (Vec<_>, Vec<_>) =
+            things.partition(|thing| second_address::is_shared(thing, [own, other]));
         let apart = sentence!("Put the two services in restricted failover domains that have no node in common.");
-        match (thing, own_port.filter(|port| meets && port_of(other) == Some(*port))) {
+        match (taken.first(), own_port.filter(|port| meets && shared.is_empty() && port_of(other) == Some(*port))) {
             (Some(thing), _) => Some(error(
                 sentence!("The service {service} already uses {thing}", service, thing),
                 sentence!(

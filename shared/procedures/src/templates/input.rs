@@ -384,10 +384,8 @@ impl ServiceFromTemplate {
     fn client_check(&self, found: &ResolvedValues) -> Option<ResourceSpec> {
         let port = self.listen().and(found.port)?;
         let kind = found.check.unwrap_or(self.template.check(port));
-        let port = if kind.port() == Some(port) { String::new() } else { port.to_string() };
-        let address = self.checked_address();
-        let own = [("type", kind.name()), ("address", &address), ("port", &port)];
-        let mut check = resource(client_checks::ELEMENT, &own, Vec::new());
+        let mut check = client_checks::main_check(kind, Some(port));
+        check.attributes.extend(attributes(&[("address", &self.checked_address())]));
         if let Some(Account { user, secret }) = found.account.as_ref().filter(|_| kind.has("password")) {
             // The password of Redis belongs to its default user.
             let user = if kind == CheckKind::Redis { "" } else { user.as_str() };

@@ -10,6 +10,7 @@ mod overlap;
 mod replicated;
 mod review;
 mod running;
+mod second_address;
 mod without_fencing;
 
 use calls::claims::Claim;
@@ -38,11 +39,13 @@ use crate::service_files;
 use crate::steps::services::{Start, generate_secrets, is_saved, is_settled};
 
 pub use checks::announcement;
+pub(crate) use checks::{PortTest, beyond};
 pub use cloud::Cloud;
 pub use input::{ServiceFromTemplate, ServiceTemplate};
 pub use management::setup::review::Finding;
 pub use review::{Creation, Review, Step};
 pub use running::{RunningServers, running_servers};
+pub(crate) use without_fencing::gateway_change;
 
 /// For the first answer of an application server, before the usual wait.
 const WARM_UP: std::time::Duration = std::time::Duration::from_secs(90);
@@ -51,13 +54,18 @@ const UNITS_MAX: usize = 16;
 
 /// The configuration with the service added; fails if that causes errors.
 pub fn with_service(text: &str, service: &ServiceSpec) -> Result<Conf> {
-    check_edits(text, &[Edit::AddService { service: service.clone() }])
+    check_edits(text, &service_edits(text, service))
+}
+
+fn service_edits(text: &str, service: &ServiceSpec) -> Vec<Edit> {
+    let definition = second_address::definition_edits(text, service).into_iter().flatten();
+    definition.chain([Edit::AddService { service: service.clone() }]).collect()
 }
 
 /// The errors in the resources of a service, by the field of `ServiceFromTemplate` that caused them.
 fn faults(resources: &[ResourceSpec]) -> Vec<FieldError> {
     let mut all = Vec::new();
-    for spec in resources.iter().filter(|spec| spec.kind != client_checks::ELEMENT) {
+    for spec in resources.iter().filter(|spec| spec.kind != client_checks::ELEMENT && spec.reference.is_none()) {
         let sketch =
             ResourceInput { kind: &spec.kind, attributes: &spec.attributes, actions: &[], is_reference: false };
         let own = sketch.faults(None).into_iter();
@@ -136,7 +144,8 @@ pub async fn review(cluster: &dyn Cluster, wanted: &ServiceFromTemplate, text: &
     check_entries(wanted, &assumed)?;
     overlap::check(wanted, text, &assumed)?;
     without_fencing::check(wanted, text, &assumed)?;
-    let hosts = nodes_of(&with_service(text, &assumed)?, std::slice::from_ref(&assumed.name));
+    let draft = with_service(text, &second_address::without_server(entered, &assumed))?;
+    let hosts = nodes_of(&draft, std::slice::from_ref(&assumed.name));
     if let Some(node) = wanted.source.as_ref().filter(|node| !hosts.contains(node)) {
         return Err(Failure::field("source", sentence!("the service cannot run on {node}", node)));
     }
@@ -149,8 +158,10 @@ pub async fn review(cluster: &dyn Cluster, wanted: &ServiceFromTemplate, text: &
         // The port or the mount point may be taken on another node.
         reports = inspect(cluster, &subject(proposed), &hosts).await?;
     }
-    let wanted = proposed;
+    let shared = second_address::SharedServer::find(entered, &model(text)?, &reports);
+    let wanted = &shared.as_ref().map_or_else(|| proposed.clone(), |shared| shared.adapt(proposed, &mut reports));
     let mut review = review::review(wanted, &reports, cluster.unique());
+    shared.iter().for_each(|shared| shared.add_to(&mut review));
     review.creation.accepted.iter_mut().for_each(|(accepted, _)| accepted.clone_from(entered));
     if !review.has_errors() {
         replicated::add_folder(cluster, wanted, (&model(text)?, &hosts), &mut review).await?;
@@ -162,6 +173,8 @@ pub async fn review(cluster: &dyn Cluster, wanted: &ServiceFromTemplate, text: &
         review.add(findings::of_database_units(&conf, &assumed.name));
         review.add(findings::of_addresses(text, &edited(text, &review.creation.edits(text))?.print()));
         files::add(cluster, wanted, (&conf, &hosts), &mut review).await?;
+        // The files of a shared server belong to its first service.
+        review.proposed_files.retain(|_| shared.is_none());
         without_fencing::add(wanted, &conf, &findings::hosts(&reports), &mut review);
     }
     Ok(review)
@@ -187,8 +200,8 @@ impl Creation {
                 folders::edits::add_service(&Document::parse(text).0, self.service.clone(), &layout.nodes())
             }
             None => {
-                let target = self.gateway.and_then(|gateway| without_fencing::target_edit(gateway, text));
-                target.into_iter().chain([Edit::AddService { service: self.service.clone() }]).collect()
+                let target = self.gateway.map(|gateway| without_fencing::target_edits(gateway, text));
+                target.into_iter().flatten().chain(service_edits(text, &self.service)).collect()
             }
         }
     }

@@ -118,6 +118,14 @@ impl Review {
         model::conf::digest(&texts.map(Text::as_str).collect::<Vec<_>>().join("\n")).0
     }
 
+    /// Adds a change that needs no step of its own.
+    pub(super) fn add_correction(&mut self, change: Sentence) {
+        self.corrections.push(change.into());
+        if let Some((_, accepted)) = &mut self.creation.accepted {
+            accepted.clone_from(&self.corrections);
+        }
+    }
+
     pub(super) fn add(&mut self, findings: Vec<Finding>) {
         self.findings.extend(findings);
         self.findings.sort_by_key(|finding| finding.severity != Severity::Error);

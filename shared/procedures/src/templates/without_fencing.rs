@@ -5,7 +5,8 @@ use std::net::IpAddr;
 
 use management::formats::commands;
 use management::setup::review::{error, warning};
-use model::conf::edit::{AttributeChanges, Edit, ServiceSpec, TargetSpec};
+use model::conf::cluster::gateway;
+use model::conf::edit::{Edit, ServiceSpec};
 use model::conf::types::Conf;
 use model::conf::view;
 use model::sentence;
@@ -18,8 +19,6 @@ use crate::runner::failure::{Failure, Result};
 
 /// The value of `gateway` that declines the proposal.
 const NO_GATEWAY: &str = "none";
-
-const TARGET_NAME: &str = "gateway";
 
 /// The gateway that the administrator has entered.
 pub(super) fn entered_gateway(wanted: &ServiceFromTemplate) -> Option<IpAddr> {
@@ -50,7 +49,7 @@ pub(super) fn check(wanted: &ServiceFromTemplate, text: &str, service: &ServiceS
     let Some(address) = wanted.gateway.as_ref().filter(|_| wants_gateway(wanted)) else { return Ok(()) };
     let fault = match entered_gateway(wanted) {
         None => sentence!("{address} is not an IP address", address),
-        Some(_) if !conf.connectivity.targets.is_empty() => {
+        Some(_) if !gateway::is_missing(&conf) => {
             sentence!(
                 "no gateway is needed, because the service uses the connectivity targets that the cluster already has"
             )
@@ -72,7 +71,7 @@ pub(super) fn add(wanted: &ServiceFromTemplate, conf: &Conf, hosts: &[Responding
             "Make sure that the server writes no data that clients need, and runs no job that must run only once."
         ),
     )]);
-    let Some(gateway) = gateway(wanted, conf, hosts) else { return };
+    let Some(gateway) = choose_gateway(wanted, conf, hosts) else { return };
     // A node that reaches no target takes nothing over.
     match those(hosts, |facts| facts.gateway != Some(gateway)) {
         Some(nodes) if wanted.gateway.is_some() => review.add(vec![error(
@@ -81,26 +80,25 @@ pub(super) fn add(wanted: &ServiceFromTemplate, conf: &Conf, hosts: &[Responding
         )]),
         Some(_) => {}
         None => {
-            let change = sentence!(
-                "Add the gateway {gateway} as a connectivity target, so that services run on a node that reaches it",
-                gateway
-            );
-            review.corrections.push(change.into());
+            review.add_correction(gateway_change(gateway));
             review.creation.gateway = Some(gateway);
-            if let Some((_, corrections)) = &mut review.creation.accepted {
-                corrections.clone_from(&review.corrections);
-            }
         }
     }
 }
 
-/// All services follow a new target, so it is proposed only if none of them relies on fencing.
-fn gateway(wanted: &ServiceFromTemplate, conf: &Conf, hosts: &[RespondingNode<'_>]) -> Option<IpAddr> {
-    if !wants_gateway(wanted) || !conf.connectivity.targets.is_empty() {
+pub(crate) fn gateway_change(gateway: IpAddr) -> Sentence {
+    sentence!(
+        "Add the gateway {gateway} as a connectivity target, so that services run on a node that reaches it",
+        gateway
+    )
+}
+
+fn choose_gateway(wanted: &ServiceFromTemplate, conf: &Conf, hosts: &[RespondingNode<'_>]) -> Option<IpAddr> {
+    if !wants_gateway(wanted) || !gateway::is_missing(conf) {
         return None;
     }
     let found = hosts.first().and_then(|(_, facts)| facts.gateway);
-    entered_gateway(wanted).or(found.filter(|_| conf.services_that_wait_for_fencing().next().is_none()))
+    entered_gateway(wanted).or(found.filter(|_| gateway::is_proposed(conf)))
 }
 
 /// Databases and file servers qualify with local data, but their clients would lose what they wrote.
@@ -124,9 +122,7 @@ fn offer(wanted: &ServiceFromTemplate, conf: &Conf, service: &ServiceSpec) -> Op
     })
 }
 
-/// The edit that adds the gateway, unless the configuration `text` has got targets since the review.
-pub(super) fn target_edit(gateway: IpAddr, text: &str) -> Option<Edit> {
-    let target = TargetSpec { name: TARGET_NAME.to_owned(), address: gateway.to_string(), ..TargetSpec::default() };
-    let edit = Edit::SetConnectivity { attributes: AttributeChanges::new(), targets: Some(vec![target]) };
-    model(text).is_ok_and(|conf| conf.connectivity.targets.is_empty()).then_some(edit)
+/// The edits that add the gateway, unless the configuration `text` has got such a target since the review.
+pub(super) fn target_edits(address: IpAddr, text: &str) -> Vec<Edit> {
+    model(text).map(|conf| gateway::edits(&conf, address)).unwrap_or_default()
 }

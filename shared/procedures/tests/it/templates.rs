@@ -48,3 +48,26 @@ fn back_ends_start_first_and_only_a_plain_web_server_overlaps_by_default() {
     mixed.data.is_old = true;
     assert_eq!(written(mixed, &json!({})), "shop");
 }
+
+/// The overlap and the steps of a second service for the unit that the fake nodes report, or that it is refused.
+fn second_service(first_overlap: &str, options: &Value) -> String {
+    let first = format!(
+        "<service name='web' overlap='{first_overlap}'><ip address='10.0.0.5'/><systemd unit='redis.service'/></service>"
+    );
+    let mut entries = json!({ "template": "systemd", "unit": "redis", "name": "shop", "address": "10.0.0.6/24" });
+    entries.as_object_mut().unwrap().extend(options.as_object().unwrap().clone());
+    let wanted: ServiceFromTemplate = serde_json::from_value(entries).unwrap();
+    let text = conf(2, &first);
+    let fake = Fake::new(World::new(text.clone()));
+    let Ok(review) = fake.block_on(review(&fake, &wanted, &text)).unwrap() else { return "refused".to_owned() };
+    assert!(!review.has_errors(), "{:?}", review.findings);
+    let steps = Vec::from_iter(review.creation.stages.iter().map(|stage| stage.step));
+    format!("{} {steps:?}", review.creation.service.attributes["overlap"])
+}
+
+#[test]
+fn only_a_server_that_runs_on_all_nodes_gets_a_second_address_and_is_not_stopped_for_it() {
+    assert_eq!(second_service("always", &json!({})), "always [Save, Start]");
+    assert_eq!(second_service("always", &json!({ "overlap": "move" })), "refused");
+    assert_eq!(second_service("move", &json!({})), "refused");
+}

@@ -6,9 +6,11 @@
 use std::net::SocketAddrV4;
 use std::time::{Duration, SystemTime};
 
-use lab::cluster::{Cluster, ClusterOptions, SERVICE_ADDRESS};
+use lab::cluster::{Cluster, ClusterOptions, Fencing, SERVICE_ADDRESS};
 use lab::{Answer, Endpoint, HttpPoller, epoch_s, longest_gap, longest_wait};
 use model::rhel6_text::ServiceState;
+
+use crate::advice::{sh, shows};
 
 const FORMING: Duration = Duration::from_secs(120);
 /// A browser-like timeout: a SYN that is lost while the address moves is retransmitted after a second.
@@ -123,4 +125,44 @@ fn after_a_power_cut_only_the_address_of_an_always_ready_web_server_starts() {
         cluster.lab.power_on(owner).ok();
     }
     assert!(watch.overlaps().is_empty(), "{:?}", watch.overlaps());
+}
+
+#[test]
+fn one_nginx_serves_two_addresses_that_move_and_fail_over_separately() {
+    const SECOND: &str = "10.77.0.81";
+    let options = ClusterOptions { rm: String::new(), fencing: Fencing::Absent, ..ClusterOptions::web(2) };
+    let cluster = Cluster::boot(ClusterOptions { token_ms: 3000, ..options }).unwrap();
+    cluster.wait_members(1, &[1, 2], FORMING).unwrap();
+    let add = |name: &str, address: &str| {
+        format!("ccs --addfromtemplate {name} template=nginx address={address}/24 require_fencing=0")
+    };
+    let serves = |address: &str, host: usize| {
+        let client = cluster.lab.poll_http(SocketAddrV4::new(address.parse().unwrap(), 80), "/").unwrap();
+        client.wait_page(SystemTime::now(), FORMING, |page| page == format!("node{host}")).unwrap();
+    };
+    sh(&cluster, 1, &format!("{} overlap=move", add("web", SERVICE_ADDRESS)));
+    shows(&cluster, 1, &add("web2", SECOND), "ccs --setservice web overlap=always");
+    sh(&cluster, 1, "ccs --setservice web overlap=always");
+    shows(&cluster, 2, "systemctl is-active nginx && echo running", "running");
+    let servers = || [1, 2].map(|host| sh(&cluster, host, "cat /run/nginx.pid"));
+    let before = servers();
+
+    sh(&cluster, 1, &add("web2", SECOND));
+    serves(SERVICE_ADDRESS, 1);
+    serves(SECOND, 2);
+    shows(&cluster, 1, "clustat --problems", "No problems.");
+    sh(
+        &cluster,
+        1,
+        "clusvcadm -r web2 -m node1 && clusvcadm -r web -m node2 && clusvcadm -d web2 && clusvcadm -e web2",
+    );
+    serves(SERVICE_ADDRESS, 2);
+    serves(SECOND, 1);
+    assert_eq!(servers(), before);
+
+    cluster.lab.power_off(1).unwrap();
+    serves(SECOND, 2);
+    sh(&cluster, 2, "systemctl kill -s KILL nginx");
+    serves(SERVICE_ADDRESS, 2);
+    serves(SECOND, 2);
 }

@@ -265,3 +265,37 @@ fn weighted_checks_of_keepalived_move_the_address_and_never_keep_it_down() {
     client.wait_page(site.lab.power_off(1).unwrap(), SOON, |page| page == "node2").unwrap();
     watch.finish().unwrap();
 }
+
+/// nginx listens on port 8080 only, so the import guesses a wrong client check.
+#[test]
+fn keepalived_pair_without_fencing_gets_its_gateway_a_client_check_and_a_second_address() {
+    const GATEWAY: &str = "10.77.0.200";
+    const SECOND: &str = "10.77.0.81";
+    let site = Site::boot(LabOptions::hosts(2));
+    for (host, priority) in [(1, 150), (2, 100)] {
+        site.lab.put(host, "/etc/keepalived/keepalived.conf", keepalived_conf(priority), 0o644).unwrap();
+        site.lab.put(1, format!("/root/node{host}.conf"), keepalived_conf(priority), 0o644).unwrap();
+    }
+    site.on_all(&format!(
+        "ip route replace default via {GATEWAY}; sed -i 's/80 default_server/8080 default_server/' /etc/nginx/sites-available/default
+         systemctl start nginx; systemctl enable --now keepalived"
+    ));
+    let serves = |address: &str, host: &str| site.wait(2, &format!("curl -sf -m1 {address}:8080 | grep -x {host}"));
+    serves(SERVICE_ADDRESS, "node1");
+    site.wait(2, &format!("! ip address | grep -q {SERVICE_ADDRESS}/"));
+    site.run(1, "ccs --import-keepalived node1=node1.conf node2=node2.conf without-fencing=yes -f new.conf");
+    println!("{}", site.run(1, &format!("ccs -h node1 -p {PASSWORD} -f new.conf --take-over keepalived")));
+    let conf = model::conf::load_view(&site.run(2, "cat /etc/cluster/cluster.conf")).unwrap();
+    let targets = Vec::from_iter(conf.connectivity.targets.iter().map(|it| it.addresses[0].to_string()));
+    let checks = conf.services.iter().flat_map(|service| &service.checks);
+    let checks = Vec::from_iter(checks.map(|check| format!("{} {}", check.kind.name(), check.target())));
+    assert_eq!((targets, checks), (vec![GATEWAY.to_owned()], vec![format!("http {SERVICE_ADDRESS}:8080")]));
+
+    let servers = site.on_all("cat /run/nginx.pid");
+    let second = format!("ccs --addfromtemplate second template=nginx address={SECOND}/24 require_fencing=0");
+    let said = site.run(1, &second);
+    assert!(said.contains("Add a second floating IP address for nginx.service"), "{said}");
+    serves(SECOND, "node2");
+    site.run(1, "clusvcadm -d second");
+    assert_eq!(site.on_all("cat /run/nginx.pid"), servers);
+}

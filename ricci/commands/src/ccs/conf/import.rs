@@ -170,7 +170,7 @@ fn split_by<'w>(words: impl Iterator<Item = &'w String>, is_key: fn(&str) -> boo
     let mut answers = Answers::default();
     let mut others = Vec::new();
     for word in words {
-        match word.split_once('=').filter(|(key, _)| is_key(key)) {
+        match word.split_once('=').filter(|(key, answer)| is_key(key) && !Answers::names_node(key, answer)) {
             Some((key, answer)) => answers.0.extend([(key.to_owned(), answer.to_owned())]),
             None => others.push(word.clone()),
         }

@@ -4,6 +4,7 @@ pub mod connectivity;
 pub mod corosync;
 mod fence_effect;
 pub mod fence_token;
+pub mod gateway;
 pub mod links;
 pub mod logging;
 pub mod network_work;

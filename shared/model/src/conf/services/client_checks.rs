@@ -13,7 +13,8 @@ use crate::agents::footprint::{FootprintItem, parse_address, things};
 use crate::conf::cluster::connectivity::words;
 use crate::conf::document::ElementId;
 use crate::conf::duration::parse_duration_ms;
-use crate::conf::types::Resource;
+use crate::conf::edit::{Attributes, ResourceSpec};
+use crate::conf::types::{Conf, Resource, Service};
 use crate::conf::view::{Names, Reader, unique_name};
 use crate::ids::ResourceName;
 
@@ -222,6 +223,18 @@ pub fn suggested_kind(tree: &[Resource]) -> Option<CheckKind> {
     let mut resources = Vec::new();
     flatten(tree, &mut resources);
     resources.into_iter().find_map(server).map(|(kind, _)| kind)
+}
+
+/// The services whose servers answer at the address of this one: itself, and those that it needs on its node.
+pub fn serving<'c>(conf: &'c Conf, service: &'c Service) -> impl Iterator<Item = &'c Service> {
+    [service].into_iter().chain(service.needs.iter().filter_map(|name| conf.service(name)))
+}
+
+/// The main check of a service, as templates and imports write it. `None`: the usual port of the service.
+pub fn main_check(kind: CheckKind, port: Option<u16>) -> ResourceSpec {
+    let port = port.filter(|port| kind.port() != Some(*port)).map(|port| ("port".to_owned(), port.to_string()));
+    let attributes: Attributes = [("type".to_owned(), kind.name().to_owned())].into_iter().chain(port).collect();
+    ResourceSpec { kind: ELEMENT.to_owned(), reference: None, attributes, actions: Vec::new(), children: Vec::new() }
 }
 
 impl Reader<'_> {

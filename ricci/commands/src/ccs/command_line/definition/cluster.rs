@@ -199,7 +199,8 @@ pub(super) const MIGRATION: Topic = Topic {
     about: "An import prints what becomes of each line, and what you should decide. With -f, it also creates that \
             file, which must not exist. After an error nothing is created; with -i, incomplete services are \
             created but do not start. OLD=NEW renames a node, and the report shows a KEY=ANSWER for each open \
-            question. With without-fencing=yes, the services without shared data fail over without fencing.",
+            question. With without-fencing=yes, the services without shared data fail over without fencing, and \
+            gateway=ADDRESS adds their connectivity target.",
     options: &[
         long_value(
             "import-heartbeat",
@@ -234,7 +235,8 @@ pub(super) const MIGRATION: Topic = Topic {
             .about(
                 "The services keep running. Pacemaker's configuration is imported from the host, or is the file of \
                  -f; --dry-run compares the placements of both managers. For keepalived, -f names the result of \
-                 --import-keepalived. Repeat the command to continue after a failure.",
+                 --import-keepalived. Services without fencing get the default gateway of the nodes as a connectivity \
+                 target, unless you add gateway=none. Repeat the command to continue after a failure.",
             )
             .examples(&["pacemaker --dry-run", "keepalived -f new.conf"]),
         long("hand-back", "hand the running services back to Pacemaker")
