@@ -9,11 +9,11 @@ use crate::world::{World, conf};
 /// The attribute `overlap` and the programs in the order of their start, or the refusal.
 fn written(world: World, options: &Value) -> String {
     let mut entries = json!({ "template": "nginx", "name": "shop", "address": "10.0.0.6/24" });
-    entries.as_object_mut().unwrap().extend(options.as_object().unwrap().clone());
-    let wanted: ServiceFromTemplate = serde_json::from_value(entries).unwrap();
+    entries.as_object_mut().expect("an object").extend(options.as_object().expect("an object").clone());
+    let wanted: ServiceFromTemplate = serde_json::from_value(entries).expect("valid entries");
     let text = world.text.clone();
     let fake = Fake::new(world);
-    let service = match fake.block_on(review(&fake, &wanted, &text)).unwrap() {
+    let service = match fake.block_on(review(&fake, &wanted, &text)).expect("the review ends") {
         Ok(review) => review.creation.service,
         Err(refusal) => return refusal.to_string(),
     };
@@ -55,11 +55,13 @@ fn second_service(first_overlap: &str, options: &Value) -> String {
         "<service name='web' overlap='{first_overlap}'><ip address='10.0.0.5'/><systemd unit='redis.service'/></service>"
     );
     let mut entries = json!({ "template": "systemd", "unit": "redis", "name": "shop", "address": "10.0.0.6/24" });
-    entries.as_object_mut().unwrap().extend(options.as_object().unwrap().clone());
-    let wanted: ServiceFromTemplate = serde_json::from_value(entries).unwrap();
+    entries.as_object_mut().expect("an object").extend(options.as_object().expect("an object").clone());
+    let wanted: ServiceFromTemplate = serde_json::from_value(entries).expect("valid entries");
     let text = conf(2, &first);
     let fake = Fake::new(World::new(text.clone()));
-    let Ok(review) = fake.block_on(review(&fake, &wanted, &text)).unwrap() else { return "refused".to_owned() };
+    let Ok(review) = fake.block_on(review(&fake, &wanted, &text)).expect("the review ends") else {
+        return "refused".to_owned();
+    };
     assert!(!review.has_errors(), "{:?}", review.findings);
     let steps = Vec::from_iter(review.creation.stages.iter().map(|stage| stage.step));
     format!("{} {steps:?}", review.creation.service.attributes["overlap"])

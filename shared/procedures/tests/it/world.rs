@@ -473,7 +473,10 @@ impl World {
             () if is(calls::FOLDER_DATA.spec) => to_json(self.data.report(name)),
             () if is(calls::READ_PROJECT.spec) => to_json(applications::project(name)),
             () if is(calls::INSPECT_APPLICATION.spec) => json!({ "is_attached": true, "store": {} }),
-            () if is(calls::INSPECT_SERVER.spec) => to_json(server()),
+            () if is(calls::INSPECT_SERVER.spec) => {
+                let asked: servers::InspectServer = body(exchange);
+                to_json(ServerFacts { settings: asked.server.and(server().settings), ..server() })
+            }
             () if is(calls::KEEP_CONNECTIONS.spec) || is(calls::KEPT_CONNECTIONS.spec) => self.connections.clone(),
             () if is(calls::PROPOSE_FILES.spec) => json!({ "paths": ["/etc/web"], "except": [] }),
             () if is(calls::COMPARE_FILES.spec) => crate::service_files::compare(self, name, &body(exchange)),
