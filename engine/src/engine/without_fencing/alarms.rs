@@ -28,6 +28,7 @@ pub(super) struct LocalFindings {
     is_unanswered: bool,
     /// Of a holder outside of the partition.
     silence: Option<(Silence, Time)>,
+    deaf_rival: Option<(NodeId, Time)>,
 }
 
 impl Engine {
@@ -35,6 +36,7 @@ impl Engine {
         LocalFindings {
             is_unanswered: watch.claims.next_at.is_some() && watch.contact.is_unanswered(now),
             silence: self.silence_outside(watch),
+            deaf_rival: watch.claims.deaf_rival(self.me),
         }
     }
 
@@ -63,7 +65,7 @@ impl Engine {
             let silence = watch.findings.silence.filter(|_| id == self.me).or_else(|| silence_of_member(record, id));
             let alarm = match silence {
                 Some(silence) => self.silence_alarm(id, &watch.name, silence),
-                None => self.hung_holder_alarm(id, record, watch)?,
+                None => self.deaf_rival_alarm(id, watch).or_else(|| self.hung_holder_alarm(id, record, watch))?,
             };
             Some(Alarm { service: Some(watch.name.clone()), ..alarm })
         };
@@ -97,6 +99,21 @@ impl Engine {
             owner
         );
         Alarm::new(AlarmKind::ServiceNetwork, cause, remedy, since)
+    }
+
+    fn deaf_rival_alarm(&self, id: NodeId, watch: &AddressWatch) -> Option<Alarm> {
+        let (_, since) = watch.findings.deaf_rival.filter(|(rival, _)| *rival == id)?;
+        let node = self.name_of(id);
+        let owner = self.name_of(self.me);
+        let cause = sentence!(
+            "{node} also runs {name} and has its floating IP, because it receives nothing from {owner}",
+            node,
+            name = watch.name.bare(),
+            owner
+        );
+        let remedy =
+            sentence!("Check the switch ports, the cables and the packet filters of {node} and {owner}", node, owner);
+        Some(Alarm::new(AlarmKind::DuplicateAddress, cause, remedy, since))
     }
 
     /// A node that hangs still answers for the addresses of a service of this node.

@@ -56,6 +56,19 @@ impl ClaimState {
         !self.rivals.is_empty()
     }
 
+    /// A rival that has had ample time to hear this node, and since when it claims the addresses.
+    pub(super) fn deaf_rival(&self, me: NodeId) -> Option<(NodeId, Time)> {
+        let is_deaf = |rival: &&Rival| {
+            rival.last_heard.since_ms(rival.first_heard) >= 2 * ECHO_MS
+                && rival.claim.contact.as_ref().is_some_and(|contact| !contact.hears.contains(&me))
+        };
+        self.rivals
+            .values()
+            .find(is_deaf)
+            .filter(|_| self.keeps_against_rival)
+            .map(|it| (it.claim.node, it.first_heard))
+    }
+
     pub(super) fn forget_silent_rivals(&mut self, now: Time) {
         self.rivals.retain(|_, rival| now.since_ms(rival.last_heard) < CLAIM_LIFE_MS);
         self.keeps_against_rival &= self.has_rivals();

@@ -24,9 +24,10 @@ use super::station::{LinkedAddress, Station, is_own};
 const BURST_MS: [u64; 3] = [200, 400, 600];
 /// A port with spanning tree has a carrier for 30 s before it forwards. Two holders settle within the first second.
 const REPEATS_S: [u64; 5] = [1, 5, 15, 35, 60];
-/// Enough for the announcements of one start on another machine, and too few for a fight.
-const DEFENSES: usize = 8;
-const DEFENSE_PERIOD: Duration = Duration::from_secs(16);
+/// How often an address is defended in a period. A stranger may answer each defense, so these are few.
+const AGAINST_STRANGERS: (usize, Duration) = (8, Duration::from_secs(16));
+/// A rival that hears the defenses gives the address up, so there is no fight.
+const AGAINST_RIVALS: (usize, Duration) = (12, Duration::from_secs(1));
 /// For each address of this node.
 const CHECK_PAUSE: Duration = Duration::from_millis(500);
 const CHECK_PAUSE_MIN: Duration = Duration::from_secs(20);
@@ -70,13 +71,16 @@ struct GuardedAddress {
     has_carrier: bool,
     check_at: Instant,
     suspect: Option<Suspect>,
-    defenses: RateLimit,
+    against_strangers: RateLimit,
+    against_rivals: RateLimit,
 }
 
 /// In the order in which they pass a limit of the rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Announcement {
     First,
+    AgainstRival,
+    AgainstStranger,
     Burst,
     /// Needs a service that has started, and that is not quiet.
     Repeat,
@@ -144,7 +148,8 @@ impl Guard {
                 has_carrier: true,
                 check_at: now + SUSPECT_PAUSE * (3 + index % 20),
                 suspect: None,
-                defenses: RateLimit::new(DEFENSES, DEFENSE_PERIOD),
+                against_strangers: RateLimit::new(AGAINST_STRANGERS.0, AGAINST_STRANGERS.1),
+                against_rivals: RateLimit::new(AGAINST_RIVALS.0, AGAINST_RIVALS.1),
             });
             guarded.suspect.take_if(|it| order.ignores_strangers || order.nodes.contains(&it.hardware));
             guarded.service = service;
@@ -202,8 +207,11 @@ impl Guard {
             return;
         }
         let now = Instant::now();
-        if guarded.defenses.next_turn(now) <= now {
-            self.announcements.insert((guarded.defenses.reserve(now), address, Announcement::First));
+        let kind = if is_stranger { Announcement::AgainstStranger } else { Announcement::AgainstRival };
+        // A defense beyond the limit is postponed, so that this node has the last word.
+        if !self.announcements.iter().any(|(_, of, its)| (*of, *its) == (address, kind)) {
+            let limit = if is_stranger { &mut guarded.against_strangers } else { &mut guarded.against_rivals };
+            self.announcements.insert((limit.reserve(now), address, kind));
         }
         match &mut guarded.suspect {
             Some(suspect) => suspect.has_answered |= is_answer && is_known,
@@ -212,6 +220,9 @@ impl Guard {
                 guarded.check_at = now;
             }
             None => {}
+        }
+        if !is_stranger {
+            self.plan_repeats(address);
         }
     }
 

@@ -18,7 +18,7 @@ impl RateLimit {
         Self { count, period, turns: VecDeque::new() }
     }
 
-    pub(super) fn next_turn(&self, now: Instant) -> Instant {
+    fn next_turn(&self, now: Instant) -> Instant {
         let oldest = self.turns.front().filter(|_| self.turns.len() >= self.count);
         oldest.map_or(now, |oldest| now.max(*oldest + self.period))
     }

@@ -56,6 +56,7 @@ pub(crate) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
         lingering_ms: run.lingering_ms,
         forwarding: None,
         served_addresses: Vec::new(),
+        announces_once: false,
         allows_leftovers: false,
         action: None,
         variables: if mapping::uses_crm_tools(resource) { crm_tools::variables() } else { Vec::new() },

@@ -90,6 +90,8 @@ pub struct RunSpec {
     pub forwarding: Option<Forwarding>,
     /// For the stop of a web server with its whole service: the addresses whose connections it may wait for.
     pub served_addresses: Vec<IpAddr>,
+    /// For the start of an address: this node may be cut off, and must not keep drawing clients from a healthy owner.
+    pub announces_once: bool,
     /// For a server: its processes may outlive its stop.
     pub allows_leftovers: bool,
     /// For a VM: the possible paths of its definition.

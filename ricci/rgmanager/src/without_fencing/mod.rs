@@ -227,6 +227,7 @@ impl AddressWorker {
     pub(crate) fn adapt_run(&self, spec: &mut RunSpec, skips_fencing: bool) {
         // The engine moves the service off a dead link, but only to a node whose link works.
         spec.link_of.take_if(|_| skips_fencing);
+        spec.announces_once = self.orders.get(&spec.service).is_some_and(|order| order.is_quiet);
         if !address::probe::address_of(spec).is_some_and(|address| address.is_ipv6()) {
             return;
         }

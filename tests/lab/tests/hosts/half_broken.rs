@@ -62,7 +62,15 @@ fn deaf_standby_takes_no_client_and_does_not_claim_to_serve() {
     // It cannot tell this from a dead owner behind a dead gateway.
     wait_for("the last resort", SOON, || (lab.holders(site.address) == [1, 2]).then_some(())).unwrap();
     shows(&site.cluster, standby, "clustat --ready", "gets no answer from other machines");
-    std::thread::sleep(OBSERVED);
+    shows(&site.cluster, owner, "clustat --problems", "also runs web and has its floating IP");
+    // The owner's repeats could hide a lost defense, so the order of the announcements is what counts.
+    let announce = format!(
+        "for _ in 1 2 3; do clusvcadm -R web; done; seq 20 | xargs -P 20 -I _ arping -q -U -c 1 -I eth0 {SERVICE_ADDRESS}"
+    );
+    let mac = hardware_of(lab, Endpoint::Host(standby));
+    let unanswered =
+        observe(lab, &["unanswered", "15", SERVICE_ADDRESS, &mac], || drop(sh(&site.cluster, standby, &announce)));
+    assert_eq!(unanswered, "0");
     routes_to(lab, owner);
     site.serves(owner);
     site.reconnect(owner, |lab| lab.unfilter(standby));

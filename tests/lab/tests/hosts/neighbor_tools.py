@@ -2,6 +2,7 @@
 
 rate SECONDS MAC: prints the most ARP packets that a machine has sent within one second.
 flags SECONDS ADDRESS MAC: prints the flags with which a machine announces an IPv6 address.
+unanswered SECONDS ADDRESS MAC: counts the announcements of a machine that no other one follows at once.
 cache ADDRESS MAC [DELAY]: answers ARP requests with that MAC address, as a switch with ARP suppression does.
 """
 
@@ -43,6 +44,15 @@ def flags(seconds, address, mac):
     print(*sorted({f"{packet[44]:#x}" for packet in adverts if packet[48:64] == target and not packet[44] & 0x40}))
 
 
+def unanswered(seconds, address, mac):
+    announced = socket.inet_aton(address)
+    ours = ((packet, sender) for _, packet, sender in frames(ARP, float(seconds)))
+    seen = [(time.monotonic(), sender == hardware(mac)) for packet, sender in ours if packet[14:18] == announced]
+    theirs = [at for at, is_theirs in seen if is_theirs]
+    answers = [at for at, is_theirs in seen if not is_theirs]
+    print(sum(not any(at < answer < at + 0.9 for answer in answers) for at in theirs) if theirs else "none")
+
+
 def cache(address, mac, delay="0"):
     for link, packet, sender in frames(ARP, 3600):
         if packet[7] == 1 and packet[24:28] == socket.inet_aton(address) and packet[14:18] != packet[24:28]:
@@ -50,4 +60,4 @@ def cache(address, mac, delay="0"):
             threading.Timer(float(delay), link.sendto, (reply, ("eth0", ARP, 0, 0, sender))).start()
 
 
-{"rate": rate, "flags": flags, "cache": cache}[sys.argv[1]](*sys.argv[2:])
+{"rate": rate, "flags": flags, "unanswered": unanswered, "cache": cache}[sys.argv[1]](*sys.argv[2:])

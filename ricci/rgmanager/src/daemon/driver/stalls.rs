@@ -131,7 +131,7 @@ impl Driver {
             ),
             None => (
                 sentence!("corosync on {node} cannot form a cluster membership", node),
-                sentence!("Two of the other nodes may be unable to reach each other.")
+                sentence!("The network may pass packets in only one direction, or only between some of the nodes.")
                     .with_command(sentence!("Find the cause with:"), "clustat --diagnose"),
             ),
         };

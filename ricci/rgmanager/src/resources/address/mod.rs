@@ -86,8 +86,11 @@ pub(crate) fn place(spec: &RunSpec) -> bool {
     };
     match assign::add(address, prefix, spec.parameters.get("nic").map(String::as_str)) {
         Ok(Some(link)) => {
-            let is_announced = paced_announcer().is_some() || first_announcement::send(address, &link).is_ok();
-            announce(send_arp, address, &link);
+            let is_paced = paced_announcer().is_some();
+            let is_announced = is_paced || first_announcement::send(address, &link).is_ok();
+            if !spec.announces_once || !is_announced || is_paced {
+                announce(send_arp, address, &link);
+            }
             return is_announced && has_packaged_agent(spec);
         }
         Ok(None) => {}
