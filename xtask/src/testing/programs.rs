@@ -44,7 +44,8 @@ pub(crate) struct Program {
 #[derive(Default)]
 pub(crate) struct BuildResult {
     pub(crate) programs: Vec<Program>,
-    pub(crate) warnings: usize,
+    /// As the compiler has printed them.
+    pub(crate) warnings: Vec<String>,
 }
 
 /// Builds the programs that the hosts install. Their warnings are counted with those of the tests.
@@ -83,7 +84,7 @@ pub(crate) fn build_tests(Targets { compiler, without_hosts, on_hosts }: Targets
     for words in [Vec::from_iter(without_hosts.then_some("--tests")), others].iter().filter(|words| !words.is_empty()) {
         let built = compile(cargo_with(compiler).args(["test", "--no-run", "--workspace"]).args(words))?;
         all.programs.extend(built.programs);
-        all.warnings += built.warnings;
+        all.warnings.extend(built.warnings);
     }
     Ok(all)
 }
@@ -115,7 +116,7 @@ fn compile(cargo: &mut Command) -> Result<BuildResult> {
         let Ok(told) = serde_json::from_str::<Value>(line) else { return };
         if let Some(text) = told["message"]["rendered"].as_str() {
             print!("{text}");
-            built.warnings += usize::from(told["message"]["level"] == "warning");
+            built.warnings.extend((told["message"]["level"] == "warning").then(|| text.to_owned()));
         }
         built.programs.extend(Program::from_artifact(&told));
     })?;

@@ -44,7 +44,7 @@ pub(crate) fn everything(suite: Suite, profile: Profile, selection: &Selection) 
         let prepared = prepare(wanted, has_hosts.then_some((suite, profile)), selection.targets(has_hosts))?;
         let checks = selection.has_checks().then(|| in_idle_time(scope, run_checks));
         if selection.has_checks() {
-            counts.step("lints", without_warnings(prepared.built.warnings));
+            counts.step("lints", without_warnings(&prepared.built.warnings));
         }
         counts.add(run_without_hosts(&prepared.built.programs, selection, scratch)?);
         if simulates {
@@ -108,8 +108,10 @@ pub(crate) fn prepare(wanted: &[&[&str]], hosts: Option<(Suite, Profile)>, targe
     })
 }
 
-fn without_warnings(warnings: usize) -> Result<()> {
-    ensure!(warnings == 0, "the build printed {warnings} warnings");
+/// Repeats their messages and places, because the build's output is far above the summary.
+fn without_warnings(warnings: &[String]) -> Result<()> {
+    let heads = Vec::from_iter(warnings.iter().map(|text| String::from_iter(text.lines().take(2))));
+    ensure!(warnings.is_empty(), "the build printed {} warnings: {}", warnings.len(), heads.join("; "));
     Ok(())
 }
 

@@ -100,7 +100,9 @@ fn service_on_two_networks_leaves_only_the_node_whose_port_is_dead() {
 
 #[test]
 fn members_compare_their_ports_while_the_heartbeat_uses_another_link() {
-    let site = Site::prepare_as(SERVICE_ADDRESS, |options| ClusterOptions { two_links: true, ..options });
+    // With a short token timeout, the nodes can part before corosync has changed to the other link.
+    let site =
+        Site::prepare_as(SERVICE_ADDRESS, |options| ClusterOptions { two_links: true, token_ms: 5000, ..options });
     let lab = &site.cluster.lab;
     let _evidence = lab.evidence_on_panic();
     let (owner, standby) = site.start("Yes");
