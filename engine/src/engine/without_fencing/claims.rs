@@ -69,7 +69,7 @@ impl ClaimState {
             .map(|it| (it.claim.node, it.first_heard))
     }
 
-    pub(super) fn forget_silent_rivals(&mut self, now: Time) {
+    fn forget_silent_rivals(&mut self, now: Time) {
         self.rivals.retain(|_, rival| now.since_ms(rival.last_heard) < CLAIM_LIFE_MS);
         self.keeps_against_rival &= self.has_rivals();
     }
@@ -115,6 +115,15 @@ impl Engine {
                 is_doubtful: watch.claims.is_doubtful,
                 neighbors: known.flat_map(|(_, result)| result.neighbors.keys()).take(NEIGHBORS_MAX).copied().collect(),
             }),
+        }
+    }
+
+    /// The claim with which a rival yields can be lost, and some clients may still send to that node.
+    pub(super) fn outlast_rivals(&self, now: Time, watch: &mut AddressWatch, out: &mut EngineOutput) {
+        let had_rivals = watch.claims.has_rivals();
+        watch.claims.forget_silent_rivals(now);
+        if had_rivals && !watch.claims.has_rivals() && self.is_started_here(watch) {
+            watch.run(AddressTask::Announce, out);
         }
     }
 

@@ -107,7 +107,7 @@ impl Engine {
             watches.services.clear();
         }
         for watch in watches.services.values_mut() {
-            watch.claims.forget_silent_rivals(now);
+            self.outlast_rivals(now, watch, out);
             self.order_guard(now, watch, out);
             self.send_probe(now, watch, &mut watches.last_probe, out);
             self.report_addresses(now, watch, out);
