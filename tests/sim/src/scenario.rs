@@ -307,7 +307,10 @@ impl<'a> Stage<'a> {
             ["network", "has", "isolated-ports"] => sim.network.has_isolated_ports = true,
             ["network", "has", "another-link"] => sim.network.has_other_link = true,
             ["network", "lacks", "clients"] => sim.network.lacks_clients = true,
-            ["network", "suppresses", "arp"] => (sim.network.suppresses_arp, sim.network.has_router) = (true, true),
+            ["network", "suppresses", "arp"] => {
+                sim.network.suppresses_arp = true;
+                sim.network.has_router = true;
+            }
             [port @ ("port" | "inner-port"), node, word] => {
                 let fault = PortFault::ALL.into_iter().find(|fault| fault.name() == word);
                 ensure!(fault.is_some() || word == "whole", "a port is deaf, mute, dead, lossy or whole");

@@ -46,7 +46,8 @@ fn sample(cluster: &Cluster, hosts: [usize; 2]) -> Result<[f64; 2]> {
         let said = cluster.lab.sh_ok(Endpoint::Host(host), PROCESSOR_US)?;
         said.trim().parse().with_context(|| format!("{PROCESSOR_US} printed {said:?}"))
     };
-    let (began, before) = (Instant::now(), [used_us(hosts[0])?, used_us(hosts[1])?]);
+    let began = Instant::now();
+    let before = [used_us(hosts[0])?, used_us(hosts[1])?];
     std::thread::sleep(SAMPLE);
     let percent_us = began.elapsed().as_secs_f64() * 1e4;
     Ok([(used_us(hosts[0])? - before[0]) / percent_us, (used_us(hosts[1])? - before[1]) / percent_us])
