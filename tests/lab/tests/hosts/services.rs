@@ -61,6 +61,7 @@ fn a_host_cut_from_the_network_is_fenced_before_its_service_moves() {
     let owner = started(&cluster);
     let watch = cluster.lab.watch_address(SERVICE_ADDRESS.parse().unwrap());
     watch.wait_holder(owner, FAILOVER).unwrap();
+    let init = cluster.lab.init(owner);
     cluster.lab.cut(owner, &[Nic::Ring0, Nic::Ring1, Nic::Management], CableFault::Silent).unwrap();
     let [survivor, other] = others(owner);
     let moved = lab::wait_for("the address on another host", FAILOVER, || {
@@ -68,9 +69,10 @@ fn a_host_cut_from_the_network_is_fenced_before_its_service_moves() {
     });
     moved.unwrap_or_else(|error| panic!("{error:#}\n{}\n{}", cluster.clustat(survivor), cluster.log(survivor)));
     assert!(watch.overlaps().is_empty(), "{:?}", watch.overlaps());
-    let status = cluster.status(survivor).unwrap();
-    let victim = status.node(&format!("node{owner}").into()).unwrap();
-    assert!(victim.last_fenced.is_some(), "{victim:?}");
+    assert_ne!(cluster.lab.init(owner), init, "node{owner} has not lost its power");
+    // The address can be up before the daemon publishes its next status.
+    let fenced = || cluster.status(survivor)?.node(&format!("node{owner}").into())?.last_fenced.clone();
+    lab::wait_for("the fencing in the status", FAILOVER, fenced).unwrap();
 }
 
 #[test]
