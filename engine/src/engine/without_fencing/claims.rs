@@ -20,6 +20,10 @@ const CLAIM_LIFE_MS: u64 = 1_000;
 /// A rival that has not echoed the claims of this node in this time does not hear them.
 const ECHO_MS: u64 = 3 * CLAIM_PAUSE_MS;
 
+/// A node that yields often has a port that loses frames, so it says so several times.
+const YIELD_REPEATS: u32 = 4;
+const YIELD_PAUSE_MS: u64 = 100;
+
 /// A claim must fit into one frame.
 const NEIGHBORS_MAX: usize = 12;
 
@@ -36,6 +40,7 @@ pub(super) struct ClaimState {
     /// Set while this node sends claims.
     pub(super) next_at: Option<Time>,
     sent: Option<HolderClaim>,
+    yield_repeats: u32,
     rivals: BTreeMap<NodeId, Rival>,
     /// As of the last state. A node has none while it rejoins.
     generation: u64,
@@ -135,10 +140,10 @@ impl Engine {
             watch.claims.is_doubtful = record.addresses.is_doubtful;
         }
         if self.runner.holding(&watch.name) != Holding::Yes {
-            watch.claims.next_at = None;
             watch.claims.keeps_against_rival = false;
-            return;
+            return self.repeat_yield(now, watch, out);
         }
+        watch.claims.yield_repeats = 0;
         // A node that has been paused does not know yet that it was replaced.
         if !self.is_divided() && !watch.claims.has_rivals() {
             // Clients on the other side of the split may still have the hardware address of the other holder.
@@ -153,6 +158,20 @@ impl Engine {
             watch.claims.sent = Some(claim.clone());
             watch.run(AddressTask::Claim(claim), out);
         }
+    }
+
+    fn repeat_yield(&self, now: Time, watch: &mut AddressWatch, out: &mut EngineOutput) {
+        if watch.claims.yield_repeats == 0 {
+            watch.claims.next_at = None;
+        } else if watch.claims.next_at.is_none_or(|at| at <= now) {
+            self.send_yield(now, watch, watch.claims.yield_repeats - 1, out);
+        }
+    }
+
+    fn send_yield(&self, now: Time, watch: &mut AddressWatch, repeats: u32, out: &mut EngineOutput) {
+        watch.claims.yield_repeats = repeats;
+        watch.claims.next_at = (repeats > 0).then(|| now.plus_ms(YIELD_PAUSE_MS));
+        watch.run(AddressTask::Claim(HolderClaim { has_yielded: true, ..self.own_claim(now, watch) }), out);
     }
 
     fn is_started_here(&self, watch: &AddressWatch) -> bool {
@@ -210,12 +229,12 @@ impl Engine {
     fn yield_service(
         &mut self,
         now: Time,
-        watch: &AddressWatch,
+        watch: &mut AddressWatch,
         (winner, generation): (NodeId, u64),
         out: &mut EngineOutput,
     ) {
         watch.run(AddressTask::Remove, out);
-        watch.run(AddressTask::Claim(HolderClaim { has_yielded: true, ..self.own_claim(now, watch) }), out);
+        self.send_yield(now, watch, YIELD_REPEATS, out);
         let record = self.replicated().and_then(|state| state.services.get(&watch.name));
         let epoch = record.filter(|record| record.owner == Some(self.me)).map(|record| record.epoch);
         if epoch.is_some() {

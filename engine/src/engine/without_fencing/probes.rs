@@ -25,6 +25,8 @@ const VERIFY_PAUSE_MIN_MS: u64 = 1_000;
 const QUIET_PAUSE_MS: u64 = 5_000;
 /// A standby misses the owner after this many silent probes in a row. It repeats the first one at once.
 const SILENT_PROBES_MAX: u32 = 2;
+/// A standby that was cut off must hear the owner this often in a row. A lossy port lets some answers through.
+const ANSWERED_PROBES_MIN: u32 = 10;
 /// A standby checks this often whether the owner answers pings.
 const ECHO_EVERY_MS: u64 = 10_000;
 /// Claims settle a conflict before this many probes in a row have found it.
@@ -58,6 +60,7 @@ pub(super) struct ProbeState {
     /// The last result under this purpose, and its time.
     pub(super) result: Option<(Time, ProbeResult)>,
     silent_probes: u32,
+    answered_probes: u32,
     /// When the present series of results began that miss a holder, or that have no sign of it.
     pub(super) missed_since: Option<Time>,
     pub(super) quiet_since: Time,
@@ -232,6 +235,7 @@ impl Engine {
             }
             Purpose::Verify { owner, .. } if has_heard(owner) || !result.has_carrier => {
                 probe.silent_probes = 0;
+                probe.answered_probes = probe.answered_probes.saturating_add(1);
                 probe.missed_since = None;
                 if let Some(has_echoed) = result.echo {
                     probe.pinged_at = Some(now);
@@ -241,6 +245,7 @@ impl Engine {
             }
             Purpose::Verify { .. } => {
                 probe.silent_probes = probe.silent_probes.saturating_add(1);
+                probe.answered_probes = 0;
                 probe.missed_since.get_or_insert(now);
                 Some(if probe.silent_probes < SILENT_PROBES_MAX { 0 } else { DOUBT_PAUSE_MS })
             }
@@ -313,7 +318,9 @@ impl Engine {
         let known = record.addresses.contacts.get(&self.me).copied();
         let contact = |has_evidence, since| Some(Contact { score: watch.contact.score(at)?, has_evidence, since });
         match probe.purpose {
-            Purpose::Verify { .. } if probe.silent_probes == 0 => None,
+            Purpose::Verify { owner, .. } if probe.silent_probes == 0 => known.filter(|_| {
+                probe.answered_probes < ANSWERED_PROBES_MIN && record.addresses.is_cut_off(self.me, Some(owner))
+            }),
             Purpose::Verify { owner, .. } if probe.silent_probes >= SILENT_PROBES_MAX => {
                 contact(has_evidence(record, owner, result), probe.missed_since?)
             }
