@@ -46,6 +46,7 @@ pub use model::feature::{OLDEST_PROTOCOL, PROTOCOL};
 pub use policy::fencing::{GRACE_MS, HEAD_START_MS, NO_LINK_WAIT_MS, RESTART_GRACE_MS};
 pub use policy::next::{NextStep, PrimaryObstacle, Wait};
 pub use report::adoption::forecast_adoption;
+pub use report::predict::KnownFaults;
 pub use report::survival::{FailoverPrediction, SilentMethods};
 pub use report::why;
 pub use runner::checks::CHECK_INTERVAL_MS;

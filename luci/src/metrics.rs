@@ -29,13 +29,14 @@ pub struct MetricsInput<'a> {
     pub checks: &'a Checks,
 }
 
-const STANDINGS: [MethodTestStatus; 7] = [
+const STANDINGS: [MethodTestStatus; 8] = [
     MethodTestStatus::Proven,
     MethodTestStatus::Expired,
     MethodTestStatus::Changed,
     MethodTestStatus::Claimed,
     MethodTestStatus::Disproved,
     MethodTestStatus::Failed,
+    MethodTestStatus::Silent,
     MethodTestStatus::Untried,
 ];
 /// Phases of an outage; `other` covers the remainder, so that the phases add up to the duration.

@@ -50,6 +50,7 @@ async fn erase(app: &App, who: &str) -> Result<(), ApiError> {
         of_rgmanager.join(store::INTENTS),
         of_rgmanager.join("failed-runs.json"),
         of_rgmanager.join("served.json"),
+        of_rgmanager.join("alive.json"),
         corosync_key::path(app),
         app.options.state_dir.join("take-over"),
         app.options.state_dir.join(pins::REVOKED),

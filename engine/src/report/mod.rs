@@ -5,7 +5,7 @@ mod databases;
 mod drill;
 mod fence_faults;
 mod fencing;
-mod predict;
+pub(crate) mod predict;
 mod prerequisites;
 mod split;
 mod status;

@@ -1,6 +1,6 @@
 //! Predicts the result of a failure, a request or a configuration: it copies the shared state, applies the assumption
 //! to the copy, and runs the policy until nothing changes. Every decision is checked against the law; agents and
-//! fence devices succeed at once.
+//! fence devices succeed at once, unless they are known to fail.
 //!
 //! It uses the same functions as the engine itself. Only the prediction is returned.
 
@@ -9,12 +9,14 @@ use std::sync::Arc;
 
 use model::attributes::{AttributeChange, Scope, score_name};
 use model::conf::types::Conf;
-use model::ids::{NodeId, NodeName, RequestId, ServiceName, Time};
+use model::ids::{NodeId, NodeName, RequestId, ResourceName, ServiceName, Time};
 use model::placement::why::{Assumption, PredictedChange, Prediction};
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
 use model::sentence::Text;
-use model::status::{Answer, Command, Fact, FactKind, FactSeverity, Failure, Reason, Refusal, Request, Subject};
+use model::status::{
+    Answer, Command, Fact, FactKind, FactSeverity, Failure, Reason, Refusal, Request, Subject, with_cause,
+};
 
 use crate::engine::decisions::vetoed;
 use crate::engine::{Engine, JoinedState};
@@ -26,6 +28,7 @@ use crate::policy::agenda::ServiceQueue;
 use crate::policy::plan::{LocalInputs, LossDetection, PendingDecisions};
 use crate::policy::{make_plan, rebalance};
 use crate::report::fence_faults::{FenceFaults, FencingProgress};
+use crate::report::survival::{SilentMethods, faults_after_loss};
 use crate::state::address_record::{AddressReport, OutsideHolder, ProbeVerdict};
 use crate::state::copies::{CopyState, PreparationStep};
 use crate::state::copy_tasks::CopyTask;
@@ -39,13 +42,27 @@ const ROUNDS_MAX: usize = 200;
 /// How far to look ahead for purely time-driven changes, such as fencing delays.
 const HORIZON_MS: u64 = 120_000;
 
+/// What the checks of the members have found. The engine's decisions never depend on it.
+#[derive(Debug, Clone, Default)]
+pub struct KnownFaults {
+    pub silent: SilentMethods,
+    /// The starts that are expected to fail, each with the cause.
+    pub starts: BTreeMap<(ServiceName, NodeName), Text>,
+}
+
 impl Engine {
-    /// Predicts what would happen if `assumption` came true now.
+    /// Predicts what would happen if `assumption` came true now, and all agents and devices worked.
     pub fn predict(&self, now: Time, assumption: &Assumption) -> Prediction {
+        self.predict_with(now, assumption, &KnownFaults::default())
+    }
+
+    /// Predicts what would happen if `assumption` came true now.
+    pub fn predict_with(&self, now: Time, assumption: &Assumption, known: &KnownFaults) -> Prediction {
         let mut simulation = match self.simulation(now) {
             Ok(simulation) => simulation,
             Err(refusal) => return refused(refusal),
         };
+        simulation.failing_starts = Some(&known.starts);
         let refusal = match assumption {
             Assumption::Request { command } => simulation.request(self.me, command.clone()),
             Assumption::NodeLost { node } => simulation.lose(node),
@@ -53,10 +70,14 @@ impl Engine {
             Assumption::Conf { text } => simulation.switch(text),
             Assumption::Rebalance => simulation.rebalance(),
         };
-        match refusal {
-            Some(refusal) => refused(refusal),
-            None => simulation.go_on(),
+        if let Some(refusal) = refusal {
+            return refused(refusal);
         }
+        let mut faults = self.known_faults(&simulation.conf, &known.silent);
+        if let Assumption::NodeLost { node } = assumption {
+            faults = faults_after_loss(&simulation.conf, node, &faults);
+        }
+        simulation.go_on(&faults)
     }
 
     /// A copy of the state of a quorate member.
@@ -73,7 +94,11 @@ impl Engine {
     }
 }
 
-/// The OCF exit code of a resource that is not running.
+/// After a failed start, a prediction looks only this far ahead, so that it does not show every retry.
+const AFTER_FAILED_START_MS: u64 = 500;
+
+/// The OCF exit codes of an error, and of a resource that is not running.
+const GENERIC_ERROR: i32 = 1;
 const NOT_RUNNING: i32 = 7;
 
 pub(crate) fn refused(refusal: Refusal) -> Prediction {
@@ -115,6 +140,7 @@ pub(super) struct Simulation<'a> {
     pub(super) finished_work: BTreeSet<AgentWork>,
     /// The instances of databases that had diverged when their nodes returned from a split.
     returned_diverged: BTreeSet<(ServiceName, NodeId)>,
+    failing_starts: Option<&'a BTreeMap<(ServiceName, NodeName), Text>>,
     steps: Vec<Fact>,
 }
 
@@ -138,6 +164,7 @@ impl<'a> Simulation<'a> {
             slow_work: BTreeSet::new(),
             finished_work: BTreeSet::new(),
             returned_diverged: BTreeSet::new(),
+            failing_starts: None,
             steps: Vec::new(),
         }
     }
@@ -312,12 +339,12 @@ impl<'a> Simulation<'a> {
         None
     }
 
-    fn go_on(mut self) -> Prediction {
+    fn go_on(mut self, faults: &FenceFaults) -> Prediction {
         let before = self.before;
         if self.state.members.is_empty() || !self.engine.count_votes(&self.conf, &self.ring).is_quorate() {
             return self.stop_everything(before);
         }
-        self.settle(&FenceFaults::default());
+        self.settle(faults);
         let changes = changes(before, &self.state, &self.conf);
         Prediction { refused: None, steps: self.steps, changes }
     }
@@ -405,6 +432,8 @@ impl<'a> Simulation<'a> {
                 let is_held = self.state.database(&self.conf, name).is_some_and(|it| it.holds_resources());
                 let outcome = outcome(record.state, record.migration.arriving.is_some()).filter(|_| !is_held)?;
                 let owner = record.owner?;
+                let failed = (record.state == ServiceState::Starting).then(|| self.failed_start(name, owner));
+                let outcome = failed.flatten().unwrap_or(outcome);
                 let incarnation = self.state.members.get(&owner)?.incarnation;
                 Some((owner, Report { at, incarnation, service: name.clone(), epoch: record.epoch, outcome }))
             })
@@ -412,7 +441,7 @@ impl<'a> Simulation<'a> {
         let prepared = self.state.services.iter().filter_map(|(name, record)| {
             let preparation = record.copies.next.filter(|it| it.step == PreparationStep::Starting)?;
             let incarnation = self.state.members.get(&preparation.on)?.incarnation;
-            let outcome = ReportOutcome::Started;
+            let outcome = self.failed_start(name, preparation.on).unwrap_or(ReportOutcome::Started);
             let report = Report { at, incarnation, service: name.clone(), epoch: record.epoch, outcome };
             Some((preparation.on, report))
         });
@@ -434,8 +463,26 @@ impl<'a> Simulation<'a> {
         reported || (is_policy_idle && (self.finish_work(slow) || self.report_copies(true)))
     }
 
+    fn failed_start(&self, service: &ServiceName, on: NodeId) -> Option<ReportOutcome> {
+        let starts = self.failing_starts.filter(|starts| !starts.is_empty())?;
+        let node = node_name(&self.conf, on);
+        let cause = starts.get(&(service.clone(), node.clone()))?;
+        let failure = Failure {
+            at: self.now,
+            node,
+            resource: ResourceName(service.to_string()),
+            operation: "start".into(),
+            code: Some(GENERIC_ERROR),
+            output: with_cause("", cause),
+        };
+        Some(ReportOutcome::StartFailed { failure })
+    }
+
     fn finish_work(&mut self, reports: Vec<(NodeId, Report)>) -> bool {
         for (owner, report) in &reports {
+            if matches!(report.outcome, ReportOutcome::StartFailed { .. }) && self.state.lost.is_empty() {
+                self.until = self.until.min(self.now.plus_ms(AFTER_FAILED_START_MS));
+            }
             self.change(|state, conf, folded| state.fold_report(conf, *owner, report, folded));
             self.finished_work.insert(AgentWork::of(report));
         }

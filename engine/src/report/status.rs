@@ -125,6 +125,7 @@ impl Engine {
             attributes: state.map(|state| state.attributes.all_of_node(&self.name_of(id))).unwrap_or_default(),
             // Filled in by the adapters.
             watches: Vec::new(),
+            interruption: None,
             targets: self.connectivity.members.of(id).to_vec(),
             last_fenced: state.and_then(|state| state.last_fenced.get(&id)).map(|fenced| fenced.outcome()),
         }

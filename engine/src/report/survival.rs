@@ -263,7 +263,7 @@ impl Engine {
 
     /// A method that a new configuration changes is expected to work. A hypervisor that fails a query now would not
     /// report a lost guest as gone, either.
-    fn known_faults(&self, conf: &Conf, silent: &SilentMethods) -> FenceFaults {
+    pub(super) fn known_faults(&self, conf: &Conf, silent: &SilentMethods) -> FenceFaults {
         let mut faults = FenceFaults::default();
         for node in &conf.nodes {
             let active = self.conf().and_then(|active| active.node(&node.name));
@@ -439,6 +439,12 @@ fn pairs(members: &[&Node], services: usize) -> Result<Vec<Trial>, Refusal> {
         return Err(Refusal { code: ResultCode::Failure, text: text.into() });
     }
     Ok(trials)
+}
+
+/// The faults of fence devices when a node loses power.
+pub(super) fn faults_after_loss(conf: &Conf, node: &NodeName, known: &FenceFaults) -> FenceFaults {
+    let lost = Vec::from_iter(conf.node(node).map(|node| node.id));
+    fence_faults(conf, &Trial { fault: Fault::Node { node: node.clone() }, lost }, known)
 }
 
 /// Adds the methods that use the failed device, and those that the failure itself defeats.

@@ -82,6 +82,45 @@ pub fn changes(known: AvailabilityInput<'_>, followed: &[TrackedPeriod], stored:
     changes
 }
 
+/// The changes while the nodes respond, but none of them has joined the cluster. The time until `at` is known if all
+/// services are recorded as down.
+pub fn changes_while_stopped(
+    at: i64,
+    incidents: &[Incident],
+    followed: &[TrackedPeriod],
+    stored: &[Downtime],
+) -> Changes {
+    let open = incidents.iter().flat_map(|incident| &incident.outages).filter(|outage| outage.until.is_none());
+    let row = |it: &Outage| Downtime {
+        service: it.service.clone(),
+        kind: DowntimeKind::Unplanned,
+        from_at: it.from,
+        until_at: None,
+    };
+    let mut changes =
+        Changes { put: open.map(row).filter(|one| !stored.contains(one)).collect(), ..Changes::default() };
+    let is_down = |name: &str| stored.iter().chain(&changes.put).any(|it| it.service == name && it.until_at.is_none());
+    let mut tracked =
+        followed.iter().filter(|it| !it.service.is_empty() && it.until_at.is_none() && it.since_at != NOT_YET);
+    if tracked.all(|one| is_down(&one.service)) {
+        confirm(at, followed, &mut changes);
+    }
+    changes
+}
+
+/// Stores that the state of the cluster is known at this time, and records the observation gap before it.
+fn confirm(at: i64, followed: &[TrackedPeriod], changes: &mut Changes) {
+    let cluster = followed.iter().find(|one| one.service.is_empty());
+    let since_at = cluster.map_or(at, |cluster| cluster.since_at);
+    let until = cluster.map(|cluster| cluster.until_at.unwrap_or(cluster.since_at));
+    if let Some(from_at) = until.filter(|until| at - until > GAP_MS) {
+        changes.put.push(Downtime { service: String::new(), kind: DowntimeKind::Unknown, from_at, until_at: Some(at) });
+    }
+    if until.is_none_or(|until| at - until >= CONFIRM_EVERY_MS) {
+        changes.followed.push(TrackedPeriod { service: String::new(), since_at, until_at: Some(at) });
+    }
+}
+
 /// The end of a downtime whose events were all deleted.
 fn ended(known: AvailabilityInput<'_>, service: &str) -> Option<i64> {
     match known.status.services.iter().find(|one| one.name.as_str() == service) {
@@ -112,17 +151,7 @@ fn follow(known: AvailabilityInput<'_>, followed: &[TrackedPeriod]) -> Changes {
     };
     let by_service: BTreeMap<&str, &TrackedPeriod> = followed.iter().map(|one| (one.service.as_str(), one)).collect();
     let before = |service: &str| by_service.get(service).copied();
-    match before("").map(|cluster| (cluster.since_at, cluster.until_at.unwrap_or(cluster.since_at))) {
-        None => changes.followed.push(row("", known.at, Some(known.at))),
-        Some((since, until)) => {
-            if known.at - until > GAP_MS {
-                changes.put.push(unknown("", until));
-            }
-            if known.at - until >= CONFIRM_EVERY_MS {
-                changes.followed.push(row("", since, Some(known.at)));
-            }
-        }
-    }
+    confirm(known.at, followed, &mut changes);
     let services: BTreeSet<&str> = known.status.services.iter().map(|service| service.name.as_str()).collect();
     for service in &known.status.services {
         let name = service.name.as_str();

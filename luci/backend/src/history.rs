@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::app::{App, AppError};
 use crate::ids::ClusterId;
+use crate::incidents::stuck_services;
 use crate::repo::RepoError;
 use crate::repo::clusters::Cluster;
 
@@ -15,6 +16,8 @@ use crate::repo::clusters::Cluster;
 const PAUSE: Duration = Duration::from_secs(1);
 /// Polling interval for a cluster without changes.
 const EVERY: Duration = Duration::from_secs(30);
+/// A service that stays down causes no change, and becomes an incident by the passing of time.
+const EVERY_WHILE_DOWN: Duration = Duration::from_secs(5);
 
 /// The last revision handled for each cluster, and when the cluster is handled again without a change.
 type HandledRevisions = HashMap<ClusterId, (u64, Instant)>;
@@ -39,15 +42,17 @@ pub(crate) async fn run(app: App) {
 async fn follow(app: &App, cluster: &Cluster) -> Result<Option<Duration>, AppError> {
     app.follow_renames(cluster).await?;
     app.refresh_health(cluster).await?;
+    let snapshot = app.watchers.snapshot_or_unknown(cluster);
     // A fence device that has failed is queried again as soon as it is changed.
-    if app.watchers.snapshot_or_unknown(cluster).records.findings.iter().any(|(finding, _)| finding.is_of_device()) {
+    if snapshot.records.findings.iter().any(|(finding, _)| finding.is_of_device()) {
         app.check_requested.notify_one();
     }
     // Read first, so that no event is mistaken for planned work because its incident is not recorded yet.
     let events = app.latest_events(cluster).await?;
     app.record_incidents(cluster).await?;
     app.record_downtimes(cluster, &events).await?;
-    app.notice_incidents(cluster).await
+    let is_stuck = snapshot.live().is_some_and(|status| stuck_services(status).next().is_some());
+    Ok(app.notice_incidents(cluster).await?.into_iter().chain(is_stuck.then_some(EVERY_WHILE_DOWN)).min())
 }
 
 async fn pass(app: &App, handled: &mut HandledRevisions) -> Result<(), RepoError> {

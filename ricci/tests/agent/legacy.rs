@@ -138,6 +138,7 @@ fn status(state: ServiceState) -> ClusterStatus {
         standby: false,
         targets: Vec::new(),
         watches: Vec::new(),
+        interruption: None,
         alarms: Vec::new(),
         attributes: std::collections::BTreeMap::new(),
         watchdog: None,

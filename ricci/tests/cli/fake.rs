@@ -204,6 +204,7 @@ pub(crate) fn node(id: u32, name: &str) -> NodeStatus {
         standby: false,
         targets: Vec::new(),
         watches: Vec::new(),
+        interruption: None,
         alarms: Vec::new(),
         attributes: std::collections::BTreeMap::new(),
     }

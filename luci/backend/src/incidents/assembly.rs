@@ -106,6 +106,7 @@ impl Scan {
             detected: one.detected,
             fenced: one.fenced.clone(),
             requested: one.requested,
+            began_by: one.began_by,
         };
         let mut outages: Vec<Outage> = down().map(|one| self.outage(one)).collect();
         outages.sort_by_key(|outage| Reverse(outage.until.unwrap_or(i64::MAX).saturating_sub(outage.from)));

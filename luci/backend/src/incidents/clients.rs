@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::scan::{Scan, ServiceOutage};
 use super::{Phase, Span};
 use crate::clock::ms;
-use crate::repo::history::event_kinds::{CLIENTS_SERVED, CLIENTS_UNCHECKED, CLIENTS_UNSERVED};
+use crate::repo::history::event_kinds::{CLIENTS_SERVED, CLIENTS_UNCHECKED, CLIENTS_UNSERVED, SERVICE_DOWN};
 use crate::repo::history::events::{Event, EventData};
 
 /// A time in which the client checks of a service got no good answer.
@@ -142,7 +142,7 @@ impl Scan {
             Some(cause) => sentence!("{service} stopped serving clients: {cause}", service = name, cause),
             None => sentence!("{service} stopped serving clients", service = name),
         };
-        let mut event = event(name, CLIENTS_UNSERVED, from, text.into());
+        let mut event = own_event(name, CLIENTS_UNSERVED, from, text.into());
         event.data.last_answer = Some(last_answer);
         Some(event)
     }
@@ -208,7 +208,7 @@ fn end_of(open: &Gap, status: &ClusterStatus) -> Option<Event> {
     // An answer between the stored gap and the one in the status.
     let between = gap.and_then(|gap| gap.last_answer).map(ms).filter(|at| *at > from);
     if let Some(at) = gap.and_then(|gap| gap.first_answer).map(ms).filter(|at| *at >= from && between.is_none()) {
-        return Some(event(
+        return Some(own_event(
             name,
             CLIENTS_SERVED,
             at,
@@ -221,7 +221,7 @@ fn end_of(open: &Gap, status: &ClusterStatus) -> Option<Event> {
     let changed = service.and_then(|service| service.last_transition).map(ms).filter(|at| *at > from);
     let at = [changed, between].into_iter().flatten().min().unwrap_or(ms(status.at).max(from));
     let text = sentence!("The client checks of {service} no longer fail", service = name);
-    Some(event(name, CLIENTS_UNCHECKED, at, text.into()))
+    Some(own_event(name, CLIENTS_UNCHECKED, at, text.into()))
 }
 
 /// Whether all checks pass, or the service is off on purpose.
@@ -242,13 +242,13 @@ fn latest_gap(service: &ServiceStatus) -> Option<status::Gap> {
 }
 
 /// An event that is not stored yet.
-fn event(service: &str, kind: &str, at: i64, text: Text) -> Event {
+pub(super) fn own_event(service: &str, kind: &str, at: i64, text: Text) -> Event {
     Event {
         id: 0,
         at,
         subject_kind: "service".into(),
         subject: service.to_owned(),
-        severity: if kind == CLIENTS_UNSERVED { "error" } else { "info" }.into(),
+        severity: if matches!(kind, CLIENTS_UNSERVED | SERVICE_DOWN) { "error" } else { "info" }.into(),
         kind: kind.to_owned(),
         data: EventData { sentence: text.sentence().cloned(), ..EventData::default() },
         text: text.into(),

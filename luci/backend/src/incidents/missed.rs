@@ -1,7 +1,10 @@
 //! The events of node failures that luci has missed, because it reached no member meanwhile. The only paired node, for
 //! example, reports nothing about its own failure. The status still has the fencing, and the services that started then.
+//! If all nodes fail together, there is neither a report nor a fencing: the *blackout* shows only in their return.
 
-use model::ids::{NodeName, Time};
+use std::collections::BTreeMap;
+
+use model::ids::{BootId, NodeName, ServiceName, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::Sentence;
@@ -17,12 +20,58 @@ pub struct StreamGap {
     since: Time,
     /// The nodes whose failure a member has reported since.
     reported: Vec<Subject>,
+    /// False if luci itself was not running. An operator may then have stopped the cluster.
+    was_watched: bool,
+    /// The cluster has formed again since.
+    has_formed: bool,
+    has_blackout: bool,
 }
 
 impl StreamGap {
     /// `confirmed`: when a member last confirmed the status.
-    pub fn new(before: ClusterStatus, confirmed: Time) -> Self {
-        Self { since: confirmed.max(before.at), before, reported: Vec::new() }
+    pub fn new(before: ClusterStatus, confirmed: Time, was_watched: bool) -> Self {
+        let since = confirmed.max(before.at);
+        Self { since, before, reported: Vec::new(), was_watched, has_formed: false, has_blackout: false }
+    }
+
+    /// The event of a blackout, once this status shows one. `has_waited`: the node has had time to find other members.
+    pub fn blackout_in(&mut self, now: &ClusterStatus, has_waited: bool) -> Option<Fact> {
+        let has_started_anew = |service: &ServiceStatus| {
+            let was_running = self.before.service(&service.name).is_some_and(|old| old.state == ServiceState::Started);
+            was_running && service.last_transition > Some(self.since) && *service.reason.cause() == Reason::Autostart
+        };
+        let is_alone = has_waited && self.has_rebooted(now) && !now.quorum.quorate;
+        if !(is_alone || (self.has_formed && now.knows_services()) || now.services.iter().any(has_started_anew)) {
+            return None;
+        }
+        let own = now.nodes.iter().find(|node| node.local).and_then(|node| node.interruption);
+        let period = match own.filter(|own| own.booted > self.since) {
+            Some(own) => (own.last_alive.max(self.since), own.booted),
+            None => self.was_watched.then_some((self.since, now.at))?,
+        };
+        let is_unharmed = |it: &ServiceStatus| !it.is_enabled() || matches!(it.reason, Reason::TakenOver { .. });
+        self.blackout(period, |name| !now.service(name).is_some_and(is_unharmed))
+    }
+
+    /// The same while no paired node runs the cluster software. `boots`: the present boot of each of them.
+    pub fn blackout_of_stopped(&mut self, boots: &BTreeMap<&NodeName, &BootId>, now: Time) -> Option<Fact> {
+        let mut members = self.before.nodes.iter().filter(|node| node.member == Membership::Member);
+        let have_rebooted =
+            members.all(|old| boots.get(&old.name).is_some_and(|boot| Some(*boot) != old.boot_id.as_ref()));
+        (have_rebooted && self.was_watched).then(|| self.blackout((self.since, now), |_| true))?
+    }
+
+    fn blackout(&mut self, (last_alive, down_by): (Time, Time), is_hit: impl Fn(&ServiceName) -> bool) -> Option<Fact> {
+        let was_active = |it: &&ServiceStatus| !matches!(it.state, ServiceState::Stopped | ServiceState::Disabled);
+        let active = self.before.services.iter().filter(was_active).map(|service| service.name.clone());
+        let services = Vec::from_iter(active.filter(|name| is_hit(name)));
+        if services.is_empty() || std::mem::replace(&mut self.has_blackout, true) {
+            return None;
+        }
+        let text = sentence!("All nodes went down, so none of them could report the failure");
+        let at = last_alive.plus_ms(1);
+        let detail = Some(FactDetail::Blackout { services, down_by: down_by.max(at) });
+        Some(Fact { detail, ..fact(at, &Subject::Cluster, FactSeverity::Error, FactKind::QuorumLost, text) })
     }
 
     /// Whether the member that reports this status has rebooted meanwhile. It has no events of its own failure.
@@ -34,12 +83,13 @@ impl StreamGap {
     pub fn read(&mut self, facts: &[Fact]) {
         let is_failure = |fact: &&Fact| matches!(fact.kind, FactKind::NodeLost | FactKind::FenceDecided);
         let failures = facts.iter().filter(is_failure).filter(|fact| fact.at >= self.before.at);
+        self.has_formed |= facts.iter().any(|fact| fact.kind == FactKind::ClusterFormed && fact.at > self.before.at);
         self.reported.extend(failures.map(|fact| fact.subject.clone()));
     }
 
     pub fn end(self, now: &ClusterStatus) -> Vec<Fact> {
         let mut facts = Vec::new();
-        for old in self.before.nodes.iter().filter(|node| node.member == Membership::Member) {
+        for old in self.before.nodes.iter().filter(|node| node.member == Membership::Member && !self.has_blackout) {
             let name = &old.name;
             let subject = Subject::Node(old.name.clone());
             if let Some(own) = self.without_fencing(old, now).filter(|_| !self.reported.contains(&subject)) {
@@ -70,10 +120,7 @@ impl StreamGap {
         }
         let moved = |service: &&ServiceStatus| {
             let service = now.service(&service.name)?;
-            let reason = match &service.reason {
-                Reason::Placed { because, .. } => because,
-                reason => reason,
-            };
+            let reason = service.reason.cause();
             let is_taken = matches!(reason, Reason::WithoutFencing { node, why: AddressReason::OwnerSilent | AddressReason::OwnerHangs } if node == name);
             Some((service, reason, service.last_transition.filter(|at| is_taken && *at > self.since)?))
         };

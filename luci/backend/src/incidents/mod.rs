@@ -2,26 +2,30 @@
 //! incident begins with the last sign of life and ends when everything has recovered.
 //!
 //! This file has incidents as they are stored. `scan` follows the events, `clients` adds the times of client checks,
-//! `assembly` joins failures to incidents, and `progress` decides when an incident is final. Pure functions.
+//! `unwitnessed` adds the outages that no member has reported, `assembly` joins failures to incidents, and `progress`
+//! decides when an incident is final. Pure functions.
 
 mod assembly;
 mod clients;
 mod missed;
 mod progress;
 mod scan;
+mod unwitnessed;
 
 use std::collections::BTreeSet;
 
 use model::sentence;
-use model::sentence::Text;
+use model::sentence::{Sentence, Text};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::clock;
 use crate::repo::history::events::Event;
 pub use crate::repo::history::events::Timing;
 pub use clients::has_no_failing_checks;
 pub use missed::StreamGap;
 pub use progress::{BATCH, Progress, ScanResult};
+pub use unwitnessed::stuck_services;
 
 /// A service that fails again within this time after its recovery is treated as down in between.
 const RELAPSE_MS: i64 = 10_000;
@@ -102,6 +106,9 @@ pub struct Loss {
     /// An operator or a drill had the node fenced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub requested: bool,
+    /// Set if all nodes went down, so that nobody saw the beginning. It lies between `from` and this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub began_by: Option<i64>,
 }
 
 /// What revealed the failure of a node.
@@ -129,7 +136,14 @@ impl Loss {
             DetectionMethod::CorosyncDied => sentence!("{node} reported that its corosync had died", node),
             DetectionMethod::RgmanagerDied => sentence!("rgmanager on {node} exited and did not restart in time", node),
         });
-        detected.map(Text::from).into_iter().chain(self.fenced.clone()).collect()
+        detected.or_else(|| self.uncertain_begin()).map(Text::from).into_iter().chain(self.fenced.clone()).collect()
+    }
+
+    /// When a blackout can have begun.
+    pub fn uncertain_begin(&self) -> Option<Sentence> {
+        let earliest = clock::text(self.from);
+        let latest = clock::text(self.began_by?);
+        Some(sentence!("No node could report the failure. It began between {earliest} and {latest}", earliest, latest))
     }
 }
 
@@ -186,6 +200,11 @@ impl Incident {
 
     pub fn last_event(&self) -> i64 {
         self.events.last().copied().unwrap_or_default()
+    }
+
+    /// Whether all nodes went down.
+    pub fn is_blackout(&self) -> bool {
+        self.losses.iter().any(|loss| loss.began_by.is_some())
     }
 
     /// Whether only client checks failed, and the cluster did nothing.

@@ -58,9 +58,10 @@ impl Progress {
         in_order.iter().for_each(|event| scan.read(event));
         let mut found = ScanResult::default();
         let mut horizon = in_order.last().filter(|_| events.len() >= BATCH).map(|last| last.at - QUIET_MS);
-        if let Some(status) = live.filter(|_| horizon.is_none()) {
+        if let Some(status) = live.filter(|status| horizon.is_none() && status.knows_services()) {
             scan.compare(status);
             found.events = scan.client_events(status);
+            found.events.extend(scan.down_events(status, events, now));
             if status.quorum.quorate && found.events.is_empty() && (now - self.newest_since).abs() >= QUIET_MS {
                 scan.adopt(status);
                 horizon = Some(i64::MAX);

@@ -32,11 +32,11 @@ pub(super) struct Scan {
     /// From when failed client checks of a service count: not while it is off on purpose, and none twice.
     pub(super) counts_from: BTreeMap<String, i64>,
     /// Owner of each running service.
-    owners: BTreeMap<String, String>,
+    pub(super) owners: BTreeMap<String, String>,
     /// The events of each service since it was stopped in order to start again, until it runs.
     moves: BTreeMap<String, Vec<MoveStep>>,
     /// Services that were deleted and have not stopped yet. They should not run, so they have no outages.
-    deleted: BTreeSet<String>,
+    pub(super) deleted: BTreeSet<String>,
     /// When an operator last asked to fence a node. The event does not name the node.
     fence_asked: Option<i64>,
 }
@@ -63,6 +63,9 @@ pub(super) struct NodeLoss {
     pub(super) detected: Option<DetectionMethod>,
     #[serde(default)]
     pub(super) fenced: Option<Text>,
+    /// Set for a blackout: the latest time at which it can have begun.
+    #[serde(default)]
+    pub(super) began_by: Option<i64>,
     pub(super) trace: Trace,
 }
 
@@ -141,8 +144,13 @@ impl Scan {
 
     fn cluster(&mut self, event: &Event) {
         match event.kind.as_str() {
-            "quorum-lost" if self.open_loss("").is_none() => self.begin_loss(event, event.at, false),
-            "quorum-regained" => self.end_loss("", event, Phase::Quorum),
+            "quorum-lost" => {
+                if self.open_loss("").is_none() {
+                    self.begin_loss(event, event.at, false);
+                }
+                self.read_blackout(event);
+            }
+            "quorum-regained" | "cluster-formed" => self.end_loss("", event, Phase::Quorum),
             "request-accepted" if matches!(event.detail(), Some(FactDetail::Request { verb }) if verb == "fence") => {
                 self.fence_asked = Some(event.at)
             }
@@ -231,7 +239,7 @@ impl Scan {
         }
     }
 
-    fn open_loss(&self, node: &str) -> Option<usize> {
+    pub(super) fn open_loss(&self, node: &str) -> Option<usize> {
         self.losses.iter().rposition(|loss| loss.node == node && loss.until.is_none())
     }
 
@@ -254,6 +262,7 @@ impl Scan {
             fence_delay_ms: event.data.timing.unwrap_or_default().fence_delay_ms,
             detected: None,
             fenced: None,
+            began_by: None,
             trace,
         });
         let hit = self.owners.iter().filter(|(_, owner)| node.is_empty() || **owner == node);
@@ -308,7 +317,7 @@ impl Scan {
         self.outages.iter_mut().rev().find(|outage| outage.service == service && outage.until.is_none())
     }
 
-    fn begin(&mut self, service: &str, from: i64, cause: Option<usize>) -> &mut ServiceOutage {
+    pub(super) fn begin(&mut self, service: &str, from: i64, cause: Option<usize>) -> &mut ServiceOutage {
         let place = self.outages.len();
         self.outages.push(ServiceOutage { service: service.to_owned(), from, cause, ..ServiceOutage::default() });
         &mut self.outages[place]
@@ -353,13 +362,16 @@ impl Scan {
                 self.end(event, Phase::Disabled);
             }
             "service-started" => {
+                if matches!(event.data.because, Some(Reason::TakenOver { .. })) {
+                    self.withdraw_blackout(service);
+                }
                 self.end(event, Phase::Started);
                 if let Some(FactDetail::Running { node }) = event.detail() {
                     self.owners.insert(service.to_owned(), node.0);
                 }
             }
             "service-starting" => {
-                self.assume_quorum();
+                self.assume_quorum(event);
                 self.mark(event, Phase::Waited);
             }
             "service-recovering" => match (&event.data.because, event.detail()) {
@@ -383,7 +395,7 @@ impl Scan {
                     self.fail(event).given_up = Some(event.at);
                 }
             }
-            "service-failed" => {
+            "service-failed" | event_kinds::SERVICE_DOWN => {
                 self.fail_move(service);
                 let outage = self.fail(event);
                 outage.given_up = Some(event.at);
@@ -449,8 +461,11 @@ impl Scan {
     }
 
     /// A service starts only with quorum. If none was regained, luci had followed a node that was cut off.
-    fn assume_quorum(&mut self) {
+    fn assume_quorum(&mut self, start: &Event) {
         let Some(index) = self.open_loss("") else { return };
+        if self.losses[index].began_by.is_some() {
+            return self.close_loss(index, start.at, Phase::Quorum);
+        }
         self.outages.retain(|outage| outage.cause != Some(index) || outage.reported);
         self.close_loss(index, self.losses[index].trace.last, Phase::Quorum);
     }
@@ -508,7 +523,11 @@ impl Scan {
 
     /// Reconciles with the status: ends resolved outages and adds missing ones.
     pub(super) fn compare(&mut self, status: &ClusterStatus) {
+        if !status.knows_services() {
+            return;
+        }
         let status_at = ms(status.at);
+        self.compare_blackout(status);
         for index in 0..self.losses.len() {
             let loss = &self.losses[index];
             let over = if loss.node.is_empty() {

@@ -197,7 +197,8 @@ fn missed_failover_without_fencing_ends_with_the_start_and_not_with_the_reboot()
     let missed = |owner: &str, reason: Value| {
         let before = status(10_000, "n1", autostart.clone(), Value::Null);
         let rebooted = json!({ "at": 90_000, "how": { "how": "rebooted" }, "witnessed_gone": true });
-        let facts = StreamGap::new(before, model::ids::Time(10_000)).end(&status(91_000, owner, reason, rebooted));
+        let facts =
+            StreamGap::new(before, model::ids::Time(10_000), true).end(&status(91_000, owner, reason, rebooted));
         Vec::from_iter(facts.iter().map(|fact| format!("{} {:?}", fact.at.0, fact.kind)))
     };
     let taken = json!({ "code": "without-fencing", "node": "n1", "why": "owner-silent" });
@@ -585,4 +586,81 @@ fn check_that_never_passed_and_time_while_disabled_are_no_outage() {
     assert_eq!(store.pass(Some(&checked("disabled", "idle", gap.clone())), 30_000), [""; 0]);
     store.happen("500000 service:web service-started Service service:web is now running on n2");
     assert_eq!(store.pass(Some(&checked("started", "no-answer", gap)), 507_000), ["service:web 500000-: Ongoing 7000"]);
+}
+
+/// The status of n1. `web`: the fields of that service; without any, the node has not joined.
+fn status_of_n1(at: i64, boot: Option<&str>, web: Option<Value>) -> ClusterStatus {
+    let services = Vec::from_iter(web.map(|fields| {
+        let mut web = json!({ "name": "service:web", "state": "started", "frozen": false, "partial": false,
+            "owner": "n1", "restarts": 0, "reason": { "code": "autostart" }, "resources": [] });
+        web.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        web
+    }));
+    let has_joined = !services.is_empty();
+    let node = json!({ "id": 1, "name": "n1", "configured": true, "local": true, "online": true, "boot_id": boot,
+        "member": if has_joined { "member" } else { "joining" } });
+    let status = json!({ "cluster": "alpha", "at": at, "local": 1, "phase": if has_joined { "member" } else { "joining" },
+        "quorum": { "quorate": has_joined }, "locked": false, "nodes": [node], "services": services,
+        "waits_for_fencing_of": [] });
+    serde_json::from_value(status).unwrap()
+}
+
+fn gap_since_10_s(was_watched: bool) -> StreamGap {
+    StreamGap::new(status_of_n1(5_000, Some("a"), Some(json!({}))), model::ids::Time(10_000), was_watched)
+}
+
+/// The events of `lines` after that of a blackout, newest first.
+fn after_blackout(fact: model::status::Fact, lines: &str) -> Vec<Event> {
+    let mut all = events(&format!("{} - quorum-lost\n{lines}", fact.at.0));
+    all.last_mut().unwrap().data.detail = fact.detail;
+    all
+}
+
+#[test]
+fn blackout_is_an_outage_while_one_node_waits_and_until_the_service_starts() {
+    let (mut gap, alone) = (gap_since_10_s(true), status_of_n1(30_000, None, None));
+    assert_eq!(gap.blackout_in(&alone, false), None, "the node may still find the others");
+    let fact = gap.blackout_in(&alone, true).unwrap();
+    assert_eq!(gap.blackout_in(&alone, true), None, "it is reported once");
+    assert_eq!(told(&after_blackout(fact.clone(), ""), Some(&alone), 40_000), ["service:web 10001-: Ongoing 29999"]);
+    let events = after_blackout(
+        fact,
+        "90000 - cluster-formed
+        90100 service:web service-starting Starting service service:web on n1
+        90500 service:web service-started Service service:web is now running on n1",
+    );
+    assert_eq!(told(&events, None, 99_000), ["service:web 10001-90500: Quorum 79999, Started 500"]);
+    assert_eq!(incidents(&events, TIMING, None, 99_000)[0].losses[0].began_by, Some(30_000));
+}
+
+#[test]
+fn blackout_that_luci_has_missed_begins_with_the_last_record_of_a_node() {
+    use model::ids::Time;
+    let mut back = status_of_n1(900_000, Some("b"), Some(json!({ "last_transition": 800_000 })));
+    assert_eq!(gap_since_10_s(false).blackout_in(&back, false), None, "the cluster was stopped cleanly");
+    back.nodes[0].interruption =
+        Some(model::status::NodeInterruption { last_alive: Time(700_000), booted: Time(790_000) });
+    assert_eq!(gap_since_10_s(false).blackout_in(&back, false).unwrap().at, Time(700_001));
+}
+
+#[test]
+fn blackout_is_withdrawn_if_the_service_has_kept_running() {
+    let fact = gap_since_10_s(true).blackout_in(&status_of_n1(30_000, None, None), true).unwrap();
+    let found =
+        incidents(&after_blackout(fact, ""), TIMING, Some(&status_of_n1(50_000, Some("b"), Some(json!({})))), 50_000);
+    assert!(found[0].outages.is_empty() && !found[0].is_blackout() && found[0].until.is_some(), "{found:?}");
+}
+
+#[test]
+fn service_that_stays_down_without_an_event_becomes_an_incident_once() {
+    let frozen = json!({ "state": "stopped", "frozen": true, "owner": null, "last_transition": 10_000,
+        "waits_for": { "code": "frozen" } });
+    let status = status_of_n1(10_000, Some("a"), Some(frozen));
+    let mut progress = Progress::default();
+    assert!(progress.advance(&[], Some(&status), 15_000).events.is_empty());
+    let events =
+        Vec::from_iter(progress.advance(&[], Some(&status), 31_000).events.into_iter().map(|it| Event { id: 1, ..it }));
+    let found = progress.advance(&events, Some(&status), 32_000);
+    assert!(found.events.is_empty());
+    assert_eq!(Vec::from_iter(found.provisional.iter().map(|it| (it.from, it.until))), [(10_000, None)]);
 }

@@ -124,6 +124,7 @@ pub(super) mod tests {
             delivered: String::new(),
             topics: String::new(),
             sent_by_other: false,
+            is_outdated: false,
         }
     }
 

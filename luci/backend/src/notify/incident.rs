@@ -31,6 +31,7 @@ impl ClusterLink<'_> {
                 lines.extend(causes(incident).iter().map(|cause| format!("Cause: {}.", cause.trim_end_matches('.'))))
             }
         }
+        lines.extend(incident.losses.iter().filter_map(|loss| Some(format!("{}.", loss.uncertain_begin()?))));
         lines.push(String::new());
         lines.extend(self.advice(incident, problems));
         NewNotice {
@@ -38,7 +39,7 @@ impl ClusterLink<'_> {
             incident: Some(incident.id()),
             kind: if incident.until.is_none() { NoticeKind::Begun } else { NoticeKind::Over },
             severity: severity(incident),
-            title: format!("{}: {title}", self.cluster),
+            title: format!("{}: {}{title}", self.cluster, if incident.is_drill { "drill: " } else { "" }),
             text: lines.join("\n"),
             link: self.link(&format!("/clusters/{}", part(self.cluster))),
             topics: super::topics::of_incident(incident, status.at),
@@ -47,6 +48,9 @@ impl ClusterLink<'_> {
 
     /// No action is needed only if no problem calls for one and no resource has failed: its cause is still there.
     fn advice(self, incident: &Incident, problems: &[Problem]) -> Vec<String> {
+        if incident.is_drill && incident.until.is_some() {
+            return vec!["This was a drill. No action is needed.".to_owned()];
+        }
         let open = problems.iter().filter(|problem| problem.advice.is_some());
         let mut lines: Vec<String> = open.flat_map(|problem| self.problem_lines(problem)).collect();
         for outage in incident.outages.iter().filter(|outage| outage.failure.is_some() && outage.until.is_some()) {
@@ -99,6 +103,7 @@ fn names<'a>(outages: impl ExactSizeIterator<Item = &'a Outage>) -> String {
 
 fn causes(incident: &Incident) -> Vec<String> {
     let losses = incident.losses.iter().map(|loss| match loss.node.as_str() {
+        "" if loss.began_by.is_some() => "All nodes went down".to_owned(),
         "" => "The cluster lost quorum".to_owned(),
         node if loss.requested => format!("{node} was fenced on request"),
         node => format!("{node} stopped responding"),
@@ -142,6 +147,10 @@ mod tests {
     use crate::repo::history::events::{Event, event};
 
     fn message(events: &[Event], records: &Records) -> NewNotice {
+        message_of(events, records, false)
+    }
+
+    fn message_of(events: &[Event], records: &Records, is_drill: bool) -> NewNotice {
         let service = |name: &str| {
             json!({ "name": name, "state": "started", "frozen": false, "partial": false, "owner": "node1",
                     "restarts": 0, "reason": { "code": "autostart" }, "resources": [] })
@@ -151,7 +160,8 @@ mod tests {
             "waits_for_fencing_of": [] });
         let status: ClusterStatus = serde_json::from_value(status).unwrap();
         let problems = health(&Observation::Live(&status), &[], records, Time(0)).problems;
-        let incident = &incidents(events, Timing::default(), None, 920_000)[0];
+        let incident = &mut incidents(events, Timing::default(), None, 920_000)[0];
+        incident.is_drill = is_drill;
         ClusterLink { cluster: "alpha", console: "https://luci:8084" }
             .of_incident(incident, &status, &problems, 920_000)
     }
@@ -184,6 +194,18 @@ mod tests {
         );
         assert!(begun.text.ends_with("node1: https://luci:8084/clusters/alpha/nodes/node1"), "{}", begun.text);
         assert_eq!(begun.incident, over.incident, "one incident");
+    }
+
+    #[test]
+    fn message_about_a_drill_says_so_and_asks_for_nothing() {
+        let failed = event(1, 900_000, "service:web", "resource-failed", "nginx was stopped");
+        let events = [
+            event(2, 901_500, "service:web", "service-started", "Service service:web is now running on node1"),
+            Event { severity: "error".into(), reason: Some("nginx failed its check".into()), ..failed },
+        ];
+        let notice = message_of(&events, &Records::default(), true);
+        assert_eq!(notice.title, "alpha: drill: web was down for 1.5 s");
+        assert!(notice.text.ends_with("This was a drill. No action is needed."), "{}", notice.text);
     }
 
     #[test]

@@ -10,6 +10,7 @@ use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
 
+use super::SendError;
 use crate::machine;
 use crate::repo::history::notifications::{Mail, Notice, Security};
 use crate::tls::outside::ServerTrust;
@@ -22,14 +23,22 @@ const NOT_ABOUT_RECIPIENT: [u16; 6] = [421, 454, 530, 534, 535, 538];
 pub(super) async fn send(
     mail: &Mail,
     notice: &Notice,
-    delivered: &mut Vec<String>,
+    (delivered, waiting): (&mut Vec<String>, &[String]),
     limit: Duration,
-) -> Result<(), String> {
-    let invalid = |error: AnyError| format!("invalid message: {}", model::chain(&*error));
+) -> Result<(), SendError> {
+    let invalid = |error: AnyError| SendError {
+        text: format!("invalid message: {}", model::chain(&*error)),
+        ..SendError::default()
+    };
+    let mut failure = SendError::default();
     let message = message(mail, notice).map_err(invalid)?.formatted();
     let mut errors = Vec::new();
     for to in &mail.to {
         if delivered.contains(to) {
+            continue;
+        }
+        if waiting.contains(to) {
+            errors.push(format!("{to}: an earlier message has not been delivered yet"));
             continue;
         }
         let envelope = envelope(mail, to).map_err(invalid)?;
@@ -40,6 +49,7 @@ pub(super) async fn send(
             }
             Ok(Err(error)) if is_about_recipient(&error) => {
                 errors.push(format!("{to}: {}", model::chain(&*error)));
+                failure.deferred.extend(error.downcast_ref().is_some_and(SmtpError::is_transient).then(|| to.clone()));
                 continue;
             }
             Ok(Err(error)) => format!("{}: {}", mail.server, model::chain(&*error)),
@@ -48,9 +58,10 @@ pub(super) async fn send(
             }
         };
         errors.push(error);
+        failure.is_of_server = true;
         break;
     }
-    if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
+    if errors.is_empty() { Ok(()) } else { Err(SendError { text: errors.join("; "), ..failure }) }
 }
 
 fn envelope(mail: &Mail, to: &str) -> Result<Envelope, AnyError> {
@@ -123,7 +134,7 @@ mod tests {
             to: vec!["anna@example.org".into(), "bob@example.org".into()],
             ..Mail::default()
         };
-        let error = send(&mail, &notice("text"), &mut Vec::new(), Duration::from_millis(100)).await.unwrap_err();
-        assert_eq!(error, "127.0.0.1: no response within 0 s; check the port and the encryption");
+        let error = send(&mail, &notice("text"), (&mut Vec::new(), &[]), Duration::from_millis(100)).await.unwrap_err();
+        assert_eq!(error.text, "127.0.0.1: no response within 0 s; check the port and the encryption");
     }
 }

@@ -23,11 +23,35 @@ pub(crate) use webhook::{call_heartbeat, without_reply};
 /// Time limit of one request to a web server, and of the conversation with a mail server about one recipient.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Sends one message; the error says what the server or the network reported. `delivered`: the recipients that
-/// an e-mail has reached, before and after this attempt.
-pub(crate) async fn send(target: &Target, notice: &Notice, delivered: &mut Vec<String>) -> Result<(), String> {
+/// Why a message has not reached all of its recipients.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct SendError {
+    /// What the server or the network reported.
+    pub(crate) text: String,
+    /// The server takes no messages at the moment. Otherwise, it has refused this message or some of its recipients.
+    pub(crate) is_of_server: bool,
+    /// The recipients of an e-mail for which the server asks to try again later.
+    pub(crate) deferred: Vec<String>,
+    /// The pause that the server asks for.
+    pub(crate) retry_after: Option<Duration>,
+}
+
+impl SendError {
+    fn of_server(text: String) -> Self {
+        Self { text, is_of_server: true, ..Self::default() }
+    }
+}
+
+/// Sends one message. `delivered`: the recipients that an e-mail has reached, before and after this attempt. It leaves
+/// out those in `waiting`, who lack an earlier message.
+pub(crate) async fn send(
+    target: &Target,
+    notice: &Notice,
+    delivered: &mut Vec<String>,
+    waiting: &[String],
+) -> Result<(), SendError> {
     match target {
-        Target::Mail(mail) => mail::send(mail, notice, delivered, TIMEOUT).await,
+        Target::Mail(mail) => mail::send(mail, notice, (delivered, waiting), TIMEOUT).await,
         Target::Webhook(webhook) => webhook::send(webhook, notice).await,
     }
 }

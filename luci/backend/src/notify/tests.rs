@@ -97,7 +97,11 @@ impl Server {
                 to: vec!["admin@example.org".into()],
                 authority: authority.clone(),
             };
-            results.push(mail::send(&channel, &notice("text"), &mut Vec::new(), TIMEOUT).await);
+            results.push(
+                mail::send(&channel, &notice("text"), (&mut Vec::new(), &[]), TIMEOUT)
+                    .await
+                    .map_err(|error| error.text),
+            );
         }
         results
     }

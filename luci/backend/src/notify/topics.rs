@@ -34,3 +34,8 @@ pub(crate) fn of_problems(problems: &[&ReportedProblem], kind: NoticeKind, now: 
     };
     problems.iter().map(topic).collect()
 }
+
+/// The key of the problem whose beginning this topic reports.
+pub(crate) fn begun_problem(topic: &Topic) -> Option<&str> {
+    topic.subject.strip_prefix("begun/problem/")
+}

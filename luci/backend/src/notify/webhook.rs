@@ -1,11 +1,14 @@
 //! Delivers messages over HTTP, and calls heartbeat URLs.
 
+use std::time::{Duration, SystemTime};
+
 use management::formats::masking::Mask;
+use reqwest::header::RETRY_AFTER;
 use reqwest::redirect::Policy;
-use reqwest::{Client, Method, Proxy, Response, Url};
+use reqwest::{Client, Method, Proxy, Response, StatusCode, Url};
 use serde_json::Value;
 
-use super::{TIMEOUT, formats};
+use super::{SendError, TIMEOUT, formats};
 use crate::repo::history::notifications::{Format, Notice, Webhook};
 use crate::{clock, tls};
 
@@ -15,8 +18,11 @@ const REASON_MAX: usize = 200;
 const PART_BYTES_MIN: usize = 8;
 /// Only this much of a response is read.
 const REPLY_BYTES_MAX: usize = 64 * 1024;
+/// With these, a server may refuse only this message, and take the next one.
+const OF_MESSAGE: [StatusCode; 4] =
+    [StatusCode::BAD_REQUEST, StatusCode::FORBIDDEN, StatusCode::PAYLOAD_TOO_LARGE, StatusCode::UNPROCESSABLE_ENTITY];
 
-pub(super) async fn send(webhook: &Webhook, notice: &Notice) -> Result<(), String> {
+pub(super) async fn send(webhook: &Webhook, notice: &Notice) -> Result<(), SendError> {
     let (method, url) = match webhook.format {
         // The last path segment distinguishes a retry from a new message.
         Format::Matrix => {
@@ -29,12 +35,12 @@ pub(super) async fn send(webhook: &Webhook, notice: &Notice) -> Result<(), Strin
 }
 
 pub(crate) async fn call_heartbeat(webhook: &Webhook) -> Result<(), String> {
-    call(webhook, Method::GET, &webhook.url, None).await
+    call(webhook, Method::GET, &webhook.url, None).await.map_err(|error| error.text)
 }
 
-async fn call(webhook: &Webhook, method: Method, url: &str, body: Option<Value>) -> Result<(), String> {
-    let client = client(webhook).map_err(|error| model::chain(&*error))?;
-    let mut url = Url::parse(url).map_err(|error| error.to_string())?;
+async fn call(webhook: &Webhook, method: Method, url: &str, body: Option<Value>) -> Result<(), SendError> {
+    let client = client(webhook).map_err(|error| SendError::of_server(model::chain(&*error)))?;
+    let mut url = Url::parse(url).map_err(|error| SendError::of_server(error.to_string()))?;
     for (name, value) in formats::query(webhook.format, &webhook.secret, clock::now_ms()) {
         url.query_pairs_mut().append_pair(name, &value);
     }
@@ -47,15 +53,25 @@ async fn call(webhook: &Webhook, method: Method, url: &str, body: Option<Value>)
         request = request.bearer_auth(&webhook.token);
     }
     // The URL is secret.
-    let answer = request.send().await.map_err(|error| root_cause(&error.without_url()))?;
+    let answer = request.send().await.map_err(|error| SendError::of_server(root_cause(&error.without_url())))?;
     let status = answer.status();
+    let header = answer.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
+    let retry_after = header.and_then(|value| pause_of(value, SystemTime::now()));
     let text = beginning(answer).await;
     if status.is_success() && formats::is_confirmed(webhook.format, &text) {
         return Ok(());
     }
     let text = mask.hide(&text);
     let reason: String = text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(REASON_MAX).collect();
-    Err(if reason.is_empty() { format!("HTTP {status}") } else { format!("HTTP {status}: {reason}") })
+    let text = if reason.is_empty() { format!("HTTP {status}") } else { format!("HTTP {status}: {reason}") };
+    let is_of_message = status.is_success() || OF_MESSAGE.contains(&status);
+    Err(SendError { text, is_of_server: !is_of_message || retry_after.is_some(), deferred: Vec::new(), retry_after })
+}
+
+/// The value of `Retry-After` is a number of seconds or a date (RFC 9110, 10.2.3).
+fn pause_of(value: &str, now: SystemTime) -> Option<Duration> {
+    let until_date = || httpdate::parse_http_date(value).ok()?.duration_since(now).ok();
+    value.parse().ok().map(Duration::from_secs).or_else(until_date)
 }
 
 /// What a server may repeat in its error. Short parts of the URL are ordinary words.
@@ -103,4 +119,19 @@ fn client(webhook: &Webhook) -> Result<Client, AnyError> {
         client = client.proxy(Proxy::all(&webhook.proxy).map_err(reqwest::Error::without_url)?);
     }
     Ok(client.build()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retry_after_is_seconds_or_a_date() {
+        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(784_111_700);
+        for (value, seconds) in
+            [("120", Some(120)), ("Sun, 06 Nov 1994 08:49:37 GMT", Some(77)), ("-1", None), ("soon", None)]
+        {
+            assert_eq!(pause_of(value, now), seconds.map(Duration::from_secs), "{value}");
+        }
+    }
 }

@@ -9,7 +9,6 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use management::wire::api::ProblemCode;
 use model::ids::{ConfDigest, NodeName};
-use model::sentence;
 use model::status::{ClusterStatus, Fact, Phase, StreamItem, StreamPosition};
 use tokio::time::Instant;
 
@@ -17,7 +16,6 @@ use super::{StreamState, Watcher};
 use crate::clock;
 use crate::incidents::StreamGap;
 use crate::repo::clusters::StoredStatus;
-use crate::repo::configuration::versions::{ConfOrigin, StoredConf};
 use crate::repo::history::events::ReceivedEvents;
 use crate::repo::nodes::{NewNode, Node};
 use crate::ricci_client::{Ricci, RicciError, StatusStream};
@@ -63,6 +61,9 @@ pub(super) async fn run(watcher: Arc<Watcher>) {
                 tracing::info!(cluster = %follower.watcher.cluster, why, "the status stream ended; looking for another");
             }
             Err(link) => {
+                if matches!(link, StreamState::NotRunning { .. }) {
+                    follower.store_blackout_of_stopped().await;
+                }
                 follower.lost(link);
                 tokio::select! {
                     () = tokio::time::sleep(RETRY) => {}
@@ -85,7 +86,7 @@ struct StreamFollower {
     /// Events of the current stream.
     told: ReceivedEvents,
     unstored: bool,
-    /// Until the member that is followed has quorum.
+    /// Until the member that is followed can run services.
     interrupted: Option<StreamGap>,
 }
 
@@ -93,8 +94,9 @@ impl StreamFollower {
     fn begin_gap(&mut self) {
         if self.interrupted.is_none() {
             let snapshot = self.watcher.snapshot.borrow();
-            let before = snapshot.status.as_deref().filter(|status| is_good_view(status)).zip(snapshot.status_at);
-            self.interrupted = before.map(|(status, at)| StreamGap::new(status.clone(), clock::time(at)));
+            let before = snapshot.status.as_deref().filter(|status| is_serving(status)).zip(snapshot.status_at);
+            let was_watched = self.last.is_some();
+            self.interrupted = before.map(|(status, at)| StreamGap::new(status.clone(), clock::time(at), was_watched));
         }
     }
 
@@ -205,6 +207,7 @@ impl StreamFollower {
             if good {
                 poor_until = Instant::now() + POOR_VIEW;
             } else if Instant::now() >= poor_until {
+                self.store_missed(&[], true).await;
                 return "searching for a node with quorum".into();
             }
             item = loop {
@@ -261,22 +264,36 @@ impl StreamFollower {
             snapshot.link = StreamState::Live { from: from.clone() };
         });
         self.unstored = true;
-        self.store_missed(&facts).await;
+        self.store_missed(&facts, false).await;
         self.learn_nodes().await;
         self.learn_conf(ricci).await;
     }
 
-    /// `facts`: those that the member has just reported.
-    async fn store_missed(&mut self, facts: &[Fact]) {
-        self.interrupted.iter_mut().for_each(|interrupted| interrupted.read(facts));
-        let status = self.watcher.snapshot.borrow().status.clone().filter(|status| is_good_view(status));
-        let Some(status) = status else { return };
-        let missed = self.interrupted.take().map(|interrupted| interrupted.end(&status)).unwrap_or_default();
+    /// `facts`: those that the member has just reported. `has_waited`: it has had time to find other members.
+    async fn store_missed(&mut self, facts: &[Fact], has_waited: bool) {
+        let status = self.watcher.snapshot.borrow().status.clone();
+        let Some((gap, status)) = self.interrupted.as_mut().zip(status) else { return };
+        gap.read(facts);
+        let mut missed = Vec::from_iter(gap.blackout_in(&status, has_waited));
+        missed.extend(self.interrupted.take_if(|_| is_serving(&status)).into_iter().flat_map(|gap| gap.end(&status)));
+        self.store_own(&missed).await;
+    }
+
+    async fn store_blackout_of_stopped(&mut self) {
+        let nodes = Arc::clone(&self.watcher.snapshot.borrow().nodes);
+        let boots = nodes.iter().filter_map(|(name, seen)| Some((name, &seen.report.as_ref()?.boot_id))).collect();
+        let now = clock::time(clock::now_ms());
+        let blackout = self.interrupted.as_mut().and_then(|gap| gap.blackout_of_stopped(&boots, now));
+        self.store_own(blackout.as_slice()).await;
+    }
+
+    /// Stores events that luci has derived.
+    async fn store_own(&self, missed: &[Fact]) {
         if missed.is_empty() {
             return;
         }
         // The member may have reported some of them.
-        match self.watcher.repo.store_facts(self.watcher.cluster, &missed, &mut ReceivedEvents::default()).await {
+        match self.watcher.repo.store_facts(self.watcher.cluster, missed, &mut ReceivedEvents::default()).await {
             Ok(_) => self.watcher.update(|_| {}),
             Err(error) => tracing::error!(error = model::chain(&error), "events cannot be stored"),
         }
@@ -319,17 +336,7 @@ impl StreamFollower {
             Ok(false) => match ricci.call(calls::CONF, &()).await {
                 Ok(document) => {
                     let matches = document.digest == in_force.digest;
-                    let conf = StoredConf {
-                        version: document.version,
-                        digest: document.digest,
-                        text: document.text,
-                        author: None,
-                        message: sentence!("changed outside luci; read from {node}", node = ricci.node()).into(),
-                        origin: ConfOrigin::Node,
-                        at: clock::now_ms(),
-                        accepted: true,
-                    };
-                    repo.store_conf(self.watcher.cluster, &conf).await.map(|()| matches)
+                    repo.store_found_conf(self.watcher.cluster, document, ricci.node()).await.map(|_| matches)
                 }
                 Err(error) => {
                     tracing::warn!(error = model::chain(&error), "cannot read the current configuration");
@@ -387,4 +394,8 @@ impl StreamFollower {
 
 fn is_good_view(status: &ClusterStatus) -> bool {
     status.quorum.quorate && status.phase == Phase::Member
+}
+
+fn is_serving(status: &ClusterStatus) -> bool {
+    is_good_view(status) || status.has_started_alone()
 }

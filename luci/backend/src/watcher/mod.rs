@@ -68,6 +68,8 @@ pub struct NodeObservation {
     pub needs_pairing: bool,
     /// `None` before the first poll, and while ricci does not respond.
     pub usage: Option<Sample>,
+    /// When a user asked for a reboot, until the node reports a new boot.
+    pub reboot_ordered_at: Option<i64>,
 }
 
 impl NodeObservation {
@@ -80,12 +82,15 @@ impl NodeObservation {
             silent_why: node.silent_why.clone(),
             needs_pairing: false,
             usage: None,
+            reboot_ordered_at: None,
         }
     }
 }
 
 /// The cluster software of a node has joined within this time after its boot, unless something is wrong.
 const BOOT_S: u64 = 60;
+/// A server with much memory needs several minutes to reboot.
+const REBOOT_MS: i64 = 10 * 60_000;
 
 impl NodeObservation {
     fn is_booting(&self, now: i64) -> bool {
@@ -126,6 +131,7 @@ impl Snapshot {
                 failure: seen.silent_since.map(|since| (clock::time(since), why())),
                 silence: self.silence(node),
                 is_booting: seen.is_booting(clock::now_ms()),
+                is_rebooting: seen.reboot_ordered_at.is_some_and(|at| clock::now_ms() - at < REBOOT_MS),
             }
         });
         health(&observation, &riccis.collect::<Vec<_>>(), &self.records, clock::time(clock::now_ms()))
@@ -289,6 +295,14 @@ impl Watchers {
         let watcher = self.lock().get(&cluster).cloned();
         if let Some(watcher) = watcher.filter(|watcher| watcher.snapshot.borrow().records != records) {
             watcher.update(|snapshot| snapshot.records = records);
+        }
+    }
+
+    /// Notes that a node has accepted the order to reboot.
+    pub(crate) fn note_reboot(&self, cluster: ClusterId, node: &Node) {
+        let watcher = self.lock().get(&cluster).cloned();
+        if let Some(watcher) = watcher {
+            reports::set(&watcher, node, true, |seen| seen.reboot_ordered_at = Some(clock::now_ms()));
         }
     }
 

@@ -109,6 +109,8 @@ async fn take(watcher: &Watcher, node: &Node, answer: Result<NodeReport, RicciEr
             let same = before.silent_since.is_none()
                 && before.report.as_ref().is_some_and(|old| same_but_uptime(old, &report));
             set(watcher, node, !same, |seen| {
+                let has_rebooted = seen.report.as_ref().is_some_and(|old| old.boot_id != report.boot_id);
+                seen.reboot_ordered_at.take_if(|_| has_rebooted);
                 seen.report = Some(report.clone());
                 seen.report_at = Some(now);
                 seen.silent_since = None;

@@ -35,7 +35,14 @@ pub(in crate::http) async fn fence_device(
         tab: "fence-devices",
         used_by: device_users(&known.conf, &name),
         consequence: "fence methods that are left without a device are also deleted",
-        unprotected: known.conf.nodes.iter().filter(has_no_other).map(|node| node.name.to_string()).collect(),
+        unprotected: known
+            .conf
+            .nodes
+            .iter()
+            .filter(|_| known.conf.needs_fencing())
+            .filter(has_no_other)
+            .map(|node| node.name.to_string())
+            .collect(),
         name,
     };
     ask(&app, who, &known, &uri, entry).await

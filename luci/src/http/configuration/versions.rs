@@ -251,9 +251,10 @@ pub(in crate::http) async fn confirm_bring_back(
     let old = stored(&app, &cluster, version).await?;
     let now = app.current_conf(&cluster).await?.stored;
     let later = app.repo.confs(cluster.id).await?.into_iter().filter(|it| it.accepted && it.version > old.version);
-    let is_undo = later.count() == 1;
+    let later = Vec::from_iter(later.filter(|it| !it.is_bookkeeping()));
+    let is_undo = later.len() == 1;
     let (heading, button, back) = match is_undo {
-        true => (sentence!("Undo “{change}”?", change = now.message), sentence!("Undo"), at(&cluster, "")),
+        true => (sentence!("Undo “{change}”?", change = later[0].message), sentence!("Undo"), at(&cluster, "")),
         false => (
             sentence!("Restore version {version}?", version),
             sentence!("Restore version {version}", version),

@@ -43,7 +43,16 @@ pub(in crate::http) async fn list(
     let (shell, head, list) = framed(&app, who, &known.cluster, ("fence-devices", "standings"), &filter).await?;
     let plain = sealed::plain(&known.document, |_, _, _| false).len();
     let standings = standings_panel(&app, &known.cluster, None).await?;
-    render(&FenceDevicesPage { shell, head, list, unprotected, plain, lacking, standings })
+    render(&FenceDevicesPage {
+        shell,
+        head,
+        list,
+        unprotected,
+        needs_fencing: known.conf.needs_fencing(),
+        plain,
+        lacking,
+        standings,
+    })
 }
 
 /// Moves plain-text passwords from cluster.conf to files on the nodes.

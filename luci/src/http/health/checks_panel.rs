@@ -1,9 +1,8 @@
 //! The panel of the scheduled checks.
 
 use backend::app::{App, Principal};
-use backend::clock;
 use backend::repo::clusters::Cluster;
-use views::health::checks::ChecksPanel;
+use views::health::checks::{ChecksPanel, Recipients};
 
 use crate::http::layout::error::PageError;
 
@@ -13,5 +12,7 @@ pub(in crate::http) async fn checks_panel(
     cluster: &Cluster,
 ) -> Result<ChecksPanel, PageError> {
     let snapshot = app.watchers.snapshot_or_unknown(cluster);
-    Ok(ChecksPanel::new(&cluster.name, who, &snapshot, &app.checks(cluster).await?, clock::now_ms()))
+    let mut channels = app.repo.channels().await?;
+    channels.retain(|channel| channel.covers(cluster.id));
+    Ok(ChecksPanel::new(&cluster.name, who, &snapshot, &app.checks(cluster).await?, Recipients::new(&channels, who)))
 }

@@ -48,9 +48,6 @@ async fn last_change(app: &App, cluster: &Cluster) -> Result<Option<LastChange>,
         && let Some(before) = model::conf::load_view(&before.text)
         && let Some(after) = model::conf::load_view(&after.text)
     {
-        if LastChange::is_bookkeeping(&before, &after) {
-            return Ok(None);
-        }
         change.describe(&before, &after);
     }
     Ok(last)

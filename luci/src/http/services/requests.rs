@@ -53,6 +53,7 @@ async fn confirm(app: &App, who: Principal, cluster: &Cluster, asked: Unconfirme
     };
     changes.extend(failed_trials(app, cluster, commands));
     changes.extend(caution(app, cluster, commands));
+    let effect = effect.given(commands, app.watchers.snapshot_or_unknown(cluster).live());
     let shell = cluster_shell(app, who, cluster, "services", "").await?;
     render(&EffectPage { shell, effect, changes, action, hidden: hidden.collect(), back })
 }

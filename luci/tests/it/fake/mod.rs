@@ -480,6 +480,7 @@ impl World {
                     standby: self.standby.contains(name.as_str()),
                     targets: Vec::new(),
                     watches: Vec::new(),
+                    interruption: None,
                     alarms: self.alarms.get(name.as_str()).cloned().unwrap_or_default(),
                     attributes: BTreeMap::new(),
                 }

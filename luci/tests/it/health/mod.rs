@@ -3,6 +3,7 @@
 pub(crate) mod checks;
 mod detection;
 mod diagnosis;
+mod finders;
 mod metrics;
 mod predictions;
 pub(crate) mod problems;

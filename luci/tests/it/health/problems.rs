@@ -104,14 +104,14 @@ async fn refused_login_is_not_repeated_and_a_new_password_is_tried_at_once() {
 }
 
 #[tokio::test]
-async fn device_that_a_member_watches_is_not_queried_again() {
+async fn device_that_a_member_watches_is_reported_by_that_member_alone() {
     // Members watch only the agents that are known to switch the power.
     let mut stage = made_healthy(cluster_with("fence_wti").await).await;
     let app = stage.luci.app.clone();
     let (cluster, now) = (app.cluster("alpha").await.expect("a cluster"), backend::clock::now_ms());
     let conf = app.known_conf(cluster.id).await.expect("read").expect("a configuration");
     let mut devices = Devices::new(&cluster, now);
-    for (state, shown) in [("silent", "does not respond to queries from node2"), ("answered", NO_PROBLEMS)] {
+    for (state, shown) in [("silent", "node2 may be unable to fence node1"), ("answered", NO_PROBLEMS)] {
         let answer = |node: &model::conf::types::Node| json!({ "node": node.name, "method": node.methods[0].name, "devices": "pdu", "state": state, "by": "node2" });
         let fencing = serde_json::from_value(conf.nodes.iter().map(answer).collect()).expect("evidence");
         stage.fake.change(|world| {
@@ -121,7 +121,10 @@ async fn device_that_a_member_watches_is_not_queried_again() {
         stage.browser.wait_for(API, &format!("\"state\":\"{state}\"")).await;
         devices.check(&app, &cluster, now).await.expect("checked");
         assert_eq!(stage.fake.change(|world| world.fence_tests.len()), 0, "{state}");
-        problems(&mut stage, shown).await;
+        let checks = check(&mut stage).await;
+        assert_eq!(checks["fencing"]["state"] == "error", state == "silent", "{checks:#?}");
+        let found = problems(&mut stage, shown).await;
+        assert!(found.iter().all(|problem| problem["kind"] == "failover"), "{found:#?}");
     }
 }
 
@@ -234,6 +237,8 @@ async fn failed_trial_is_one_verdict_everywhere_and_the_nodes_keep_its_acceptanc
         assert!(page.text().contains("Not ready node2 cannot take over web"), "{}", page.text());
         assert!(page.text().contains("a check on node2 failed") == (tab == "checks") && !page.body.contains("<disk>"));
     }
+    let page = stage.browser.get("/clusters/alpha/services/web").await.text();
+    assert!(page.contains("node2 cannot take over web"), "{page}");
     for review in ["maintenance", "nodes/node1/delete", "nodes/node1/fence-test", "services/web/rehearse"] {
         let page = stage.browser.get(&format!("/clusters/alpha/{review}")).await.text();
         assert!(page.contains("node2 cannot take over web: no"), "{review}: {page}");

@@ -2,6 +2,7 @@
 
 use std::net::TcpListener;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::fake::Fake;
 use crate::health::problems::{healthy, problems};
@@ -10,8 +11,9 @@ use crate::support::stage::{Stage, stage};
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::{Json, Router};
+use backend::ids::ChannelId;
 use backend::repo::accounts::users::Role;
-use backend::repo::history::notifications::NoticeKind;
+use backend::repo::history::notifications::{NewNotice, NoticeKind, Severity};
 use backend::tasks::deliver::heartbeat::beat;
 use backend::tasks::deliver::problems::{HOLD_MS, Reporter};
 use backend::tls::{self, Purpose};
@@ -428,4 +430,70 @@ async fn url_that_a_server_repeats_in_its_error_is_not_shown() {
     assert_eq!(chat["cause"]["text"], "HTTP 404 Not Found");
     let page = stage.browser.wait_for("/notifications", "cannot POST").await.text();
     assert!(page.contains(concat!("luci/", env!("CARGO_PKG_VERSION"))) && !page.contains("canary"), "{page}");
+}
+
+fn notice(incident: Option<i64>, kind: NoticeKind, title: &str) -> NewNotice {
+    NewNotice {
+        cluster: "alpha".into(),
+        incident,
+        kind,
+        severity: Severity::Error,
+        title: title.into(),
+        text: String::new(),
+        link: String::new(),
+        topics: Vec::new(),
+    }
+}
+
+#[tokio::test]
+async fn late_messages_keep_their_order_and_outdated_or_refused_ones_are_left_out() {
+    let luci = TestApp::new().await;
+    let browser = luci.login("anna", Role::Administrator).await;
+    let mut stage = Stage { fake: Fake::new(), browser, luci };
+    let (requests, mut taken) = unbounded_channel();
+    let is_up = Arc::new(AtomicBool::new(false));
+    let state = Arc::clone(&is_up);
+    let take = move |Json(message): Json<Value>| async move {
+        let title = message["title"].as_str().expect("a title").to_owned();
+        let response = match state.load(Ordering::SeqCst) {
+            false => (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "1")]),
+            true if title == "too large" => (StatusCode::PAYLOAD_TOO_LARGE, [("server", "test")]),
+            true => (StatusCode::OK, [("server", "test")]),
+        };
+        requests.send((title, response.0)).expect("the test reads");
+        response
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}/", listener.local_addr().expect("address"));
+    tokio::spawn(async move { axum::serve(listener, Router::new().fallback(take)).await });
+    add(&mut stage, &[("kind", "webhook"), ("name", "ops"), ("url", &url)]).await;
+    let app = stage.luci.app.clone();
+    let queue = async |notice| app.repo.add_notice(&[ChannelId(1)], &notice).await.expect("queued");
+    queue(notice(Some(1), NoticeKind::Begun, "web is down")).await;
+    // It wakes the delivery, and is the first to fail.
+    send_test(&mut stage, 1).await;
+    assert_eq!(next(&mut taken).await.1, StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(next(&mut taken).await, ("web is down".into(), StatusCode::SERVICE_UNAVAILABLE));
+    queue(notice(Some(2), NoticeKind::Begun, "db is down")).await;
+    queue(notice(None, NoticeKind::Check, "too large")).await;
+    queue(notice(Some(1), NoticeKind::Over, "web was down")).await;
+    is_up.store(true, Ordering::SeqCst);
+    let mut sent = Vec::new();
+    while sent.len() < 2 {
+        let (title, status) = next(&mut taken).await;
+        sent.extend(status.is_success().then_some(title));
+    }
+    assert_eq!(sent, ["db is down", "web was down"]);
+    stage.browser.wait_for("/notifications", "data-test=\"outdated\"").await;
+}
+
+#[tokio::test]
+async fn readiness_page_says_who_is_notified_if_luci_fails_too() {
+    let mut stage = healthy().await;
+    let text = stage.browser.get("/clusters/alpha/checks").await.text();
+    assert!(text.contains("Messages about outages go to ops") && text.contains("nobody is notified"), "{text}");
+    add(&mut stage, &[("kind", "webhook"), ("name", "pulse"), ("format", "heartbeat"), ("url", "http://127.0.0.1:9/")])
+        .await;
+    let text = stage.browser.get("/clusters/alpha/checks").await.text();
+    assert!(text.contains("behind pulse") && !text.contains("nobody is notified"), "{text}");
 }

@@ -400,8 +400,14 @@ async fn notifications(repo: &Repo, out: &mut Transcript, cluster: ClusterId) {
         said!(out, repo.add_notice(&[all, one], &notice(incident)));
     }
     assert_eq!(said!(out, repo.noticed("alpha", 7)).len(), 4, "none is written twice");
-    let next = repo.next_notices().await.expect("messages");
+    let mut next = Vec::new();
+    for (channel, _) in repo.due_channels().await.expect("channels") {
+        next.push(repo.pending_notices(channel).await.expect("messages").remove(0));
+    }
     assert_eq!(next.len(), 2, "one for each channel");
+    let last = repo.recent_notices(1).await.expect("messages").remove(0).id;
+    said!(out, repo.set_outdated(last));
+    assert!(!said!(out, repo.resend_notice(last)), "it is outdated");
     said!(out, repo.end_try(next[0].id, "refused", None));
     assert!(said!(out, repo.resend_notice(next[0].id)));
     assert!(!said!(out, repo.resend_notice(next[0].id)), "it is due already");

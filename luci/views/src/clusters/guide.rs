@@ -5,6 +5,7 @@ use askama::Template;
 use backend::language::filters;
 use backend::url::part;
 use backend::watcher::Snapshot;
+use management::health::UnprovenMethod;
 use model::agents::sbd;
 use model::conf::cluster::watchdog;
 use model::conf::types::Conf;
@@ -53,6 +54,7 @@ pub struct Guide {
     pub steps: Vec<GuideStep>,
     /// The administrator has chosen that, and no service waits for fencing.
     pub without_fencing: bool,
+    pub has_one_node: bool,
 }
 
 /// The data that determines which steps are complete.
@@ -60,12 +62,15 @@ struct GuideInput<'a> {
     root: String,
     conf: Option<&'a Conf>,
     status: Option<&'a ClusterStatus>,
+    /// Unlike the members, luci knows whether a method has changed since its test.
+    unproven: &'a [UnprovenMethod],
 }
 
 impl Guide {
     /// `root`: path of the cluster's pages.
     pub fn new(root: &str, snapshot: &Snapshot, conf: Option<&Conf>) -> Self {
-        let found = GuideInput { root: root.to_owned(), conf, status: snapshot.live() };
+        let found =
+            GuideInput { root: root.to_owned(), conf, status: snapshot.live(), unproven: &snapshot.records.unproven };
         let without_fencing = found.is_without_fencing();
         let mut steps = vec![found.members(), found.quorum(), found.devices()];
         if !without_fencing {
@@ -81,7 +86,7 @@ impl Guide {
                 (false, false) => Badge { kind: Kind::Off, word: "later" },
             };
         }
-        Self { steps, without_fencing }
+        Self { steps, without_fencing, has_one_node: found.nodes().len() == 1 }
     }
 
     pub fn done(&self) -> usize {
@@ -283,8 +288,13 @@ impl GuideInput<'_> {
 
     fn proof(&self) -> GuideStep {
         let nodes = self.status.map(|status| status.nodes.as_slice()).unwrap_or_default();
+        let evidence = self.status.and_then(|status| status.evidence.as_ref());
+        let is_open = |node: &NodeStatus| {
+            let is_silent = evidence.is_some_and(|it| it.silent_method(&node.name).is_some());
+            !is_proven(node) || is_silent || self.unproven.iter().any(|method| method.node == node.name)
+        };
         let without: Vec<&str> =
-            nodes.iter().filter(|node| node.configured && !is_proven(node)).map(|node| node.name.as_str()).collect();
+            nodes.iter().filter(|node| node.configured && is_open(node)).map(|node| node.name.as_str()).collect();
         let done = !nodes.is_empty() && without.is_empty();
         let text = match done {
             true => sentence!("Every node was fenced and rebooted successfully."),

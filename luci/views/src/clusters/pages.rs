@@ -130,8 +130,9 @@ impl ClustersPanel {
             facts.push(sentence!("Nodes online: {online} of {all}", online = sum(0), all = sum(1)).into());
             facts.push(sentence!("Services running: {running} of {all}", running = sum(2), all = sum(3)).into());
         }
-        if known.len() < clusters.len() {
-            facts.push(sentence!("Status unknown: {count}", count = clusters.len() - known.len()).into());
+        let count = clusters.iter().filter(|it| it.counts.is_none() && it.badge != badge::cluster::STOPPED).count();
+        if count > 0 {
+            facts.push(sentence!("Status unknown: {count}", count).into());
         }
         Self {
             clusters,

@@ -20,7 +20,7 @@ pub fn standing_badge(standing: MethodTestStatus) -> Badge {
         | MethodTestStatus::Expired
         | MethodTestStatus::Changed
         | MethodTestStatus::Claimed => Kind::Warn,
-        MethodTestStatus::Disproved | MethodTestStatus::Failed => Kind::Bad,
+        MethodTestStatus::Disproved | MethodTestStatus::Failed | MethodTestStatus::Silent => Kind::Bad,
     };
     Badge { kind, word: standing.word() }
 }

@@ -6,6 +6,7 @@ use backend::app::health::checks::{Checks, State};
 use backend::language::filters;
 use backend::repo::accounts::users::Role;
 use backend::repo::health::checks::{KEPT_DAYS, StoredFinding};
+use backend::repo::history::notifications::Channel;
 use backend::watcher::Snapshot;
 use management::health::checks::{Check, Severity};
 use management::health::{Problem, Remedy};
@@ -93,10 +94,34 @@ pub struct ChecksPanel {
     pub passed: usize,
     pub solved: Vec<FindingLine>,
     pub kept_days: i64,
+    pub recipients: Recipients,
+}
+
+/// Who learns of an outage of the cluster.
+#[derive(Debug)]
+pub struct Recipients {
+    /// The names of the channels that get messages.
+    pub channels: String,
+    /// The names of the heartbeats, whose services also notice a failure of luci.
+    pub heartbeats: String,
+    pub may_add: bool,
+}
+
+impl Recipients {
+    /// `channels`: those of the cluster. One that is failing reaches nobody.
+    pub fn new(channels: &[Channel], who: &Principal) -> Self {
+        let names = |is_heartbeat: bool| {
+            let working =
+                channels.iter().filter(|it| it.failing_since.is_none() && it.heartbeat().is_some() == is_heartbeat);
+            Vec::from_iter(working.map(|channel| channel.name.as_str())).join(", ")
+        };
+        Self { channels: names(false), heartbeats: names(true), may_add: who.may(Role::Administrator) }
+    }
 }
 
 impl ChecksPanel {
-    pub fn new(cluster: &str, who: &Principal, snapshot: &Snapshot, checks: &Checks, now: i64) -> Self {
+    pub fn new(cluster: &str, who: &Principal, snapshot: &Snapshot, checks: &Checks, recipients: Recipients) -> Self {
+        let now = backend::clock::now_ms();
         let health = snapshot.health();
         let open = one_per_service(health.problems.iter().filter(|problem| !problem.planned));
         let view = |problem: &Problem| {
@@ -143,6 +168,7 @@ impl ChecksPanel {
             passed: Check::ALL.into_iter().filter(|check| checks.state(*check, now) == State::Ok).count(),
             solved: solved.into_iter().take(SOLVED_MAX).map(FindingLine::from).collect(),
             kept_days: KEPT_DAYS,
+            recipients,
         }
     }
 }

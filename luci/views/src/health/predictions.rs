@@ -288,10 +288,14 @@ pub struct EffectLine {
 
 /// Effects of a version on the resources of running services.
 pub fn effects(delta: &Delta, status: Option<&ClusterStatus>) -> Vec<EffectLine> {
+    let is_frozen = |it: &ServiceDelta| status.and_then(|status| status.service(&it.name)).is_some_and(|it| it.frozen);
     let line = |service: &ServiceDelta| match is_stopped(status, &service.name) {
         true => {
             let word = if service.change == ServiceChange::Removed { "removed" } else { "stays stopped" };
             EffectLine { service: service.name.to_string(), badge: Badge { kind: Kind::Off, word }, lists: Vec::new() }
+        }
+        false if is_frozen(service) && service.change == ServiceChange::Changed && !service.tree.is_quiet() => {
+            EffectLine { badge: Badge { kind: Kind::Off, word: "frozen, changes when unfrozen" }, ..effect(service) }
         }
         false => effect(service),
     };

@@ -174,6 +174,7 @@ fn what_failed(incident: &Incident) -> Text {
     names.dedup();
     let name = names.join(", ");
     match incident.outages.first() {
+        _ if incident.is_blackout() => sentence!("All nodes went down"),
         _ if nodes.len() < incident.losses.len() => sentence!("The cluster lost quorum"),
         Some(outage) if incident.is_drill && nodes.is_empty() => {
             sentence!("Drill of {name}", name = bare(&outage.service))

@@ -32,6 +32,7 @@ pub struct NoticeLine {
     pub text: String,
     pub sent: bool,
     pub sent_by_other: bool,
+    pub is_outdated: bool,
     /// Time of the next attempt.
     pub next: Option<String>,
     pub error: String,
@@ -84,6 +85,7 @@ impl NotificationsPanel {
             text: notice.text,
             sent: notice.sent_at.is_some(),
             sent_by_other: notice.sent_by_other,
+            is_outdated: notice.is_outdated,
             next: notice.next_at.map(time),
             error: notice.error,
         };

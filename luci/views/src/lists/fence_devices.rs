@@ -34,6 +34,7 @@ pub struct FenceDevicesPage {
     pub list: List,
     /// Nodes without a fence method.
     pub unprotected: Vec<String>,
+    pub needs_fencing: bool,
     /// Number of plain-text passwords in cluster.conf.
     pub plain: usize,
     /// All fence methods and their test status.

@@ -4,7 +4,7 @@ use askama::Template;
 use backend::language::filters;
 use backend::repo::configuration::versions::{ConfEntry, ConfOrigin};
 use model::conf::changes::diff::diff;
-use model::conf::types::{Conf, Service};
+use model::conf::types::Conf;
 use model::detection::pauses::Detection;
 use model::ids::ConfVersion;
 use model::sentence;
@@ -55,21 +55,13 @@ impl LastChange {
 
     /// `versions` are sorted newest first.
     pub fn new(versions: &[ConfEntry], now: i64) -> Option<Self> {
-        let mut accepted = versions.iter().filter(|version| version.accepted);
+        let mut accepted = versions.iter().filter(|version| version.accepted && !version.is_bookkeeping());
         let last = accepted.next().filter(|last| now - last.at < Self::RECENT_MS)?;
         let before = accepted.find(|before| before.version < last.version)?.version;
         let message = last.message.clone();
         let author = last.author.clone();
         let undescribed = (last.origin == ConfOrigin::Node).then_some(last.version);
         Some(Self { message, author, at: crate::time(last.at), before, undescribed })
-    }
-
-    /// Whether the cluster has only recorded the IDs of its databases, which nobody should undo.
-    pub fn is_bookkeeping(before: &Conf, after: &Conf) -> bool {
-        let is_recorded =
-            |new: &Service| new.data_id.is_some() && before.service(&new.name).is_some_and(|old| old.data_id.is_none());
-        let recorded = after.services.iter().filter(|service| is_recorded(service)).count();
-        recorded > 0 && diff(before, after).len() == recorded
     }
 
     /// Replaces the message with the differences.

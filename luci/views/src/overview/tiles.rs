@@ -16,6 +16,7 @@ use management::health::{Severity, awaits_reboot};
 use model::conf::services::without_fencing;
 use model::conf::types::Conf;
 use model::detection::forecast::slowest;
+use model::ids::NodeName;
 use model::sentence;
 use model::sentence::Text;
 use model::status::ClusterStatus;
@@ -193,7 +194,7 @@ fn fencing(snapshot: &Snapshot, conf: Option<&Conf>, who: &Principal) -> Tile {
     match all {
         0 => return tile(Text::default(), Text::default()),
         1 => return tile("Not needed".into(), "The cluster has one node".into()),
-        _ if conf.is_some_and(|conf| !conf.needs_fencing()) && nodes.iter().any(|node| node.methods.is_empty()) => {
+        _ if conf.is_some_and(|conf| !conf.needs_fencing()) && nodes.iter().all(|node| node.methods.is_empty()) => {
             return tile("Not needed".into(), without_fencing::caveat().into());
         }
         _ if records.unprotected.len() == all => return tile("Not set up".into(), "No node has a fence method".into()),
@@ -207,13 +208,15 @@ fn fencing(snapshot: &Snapshot, conf: Option<&Conf>, who: &Principal) -> Tile {
             "The fence method will be marked as proven when the node has rebooted".into(),
         );
     }
-    let is_open = |name| records.unprotected.contains(name) || records.unproven.iter().any(|one| one.node == *name);
+    let lacking = Vec::from_iter(nodes.iter().filter(|node| node.methods.is_empty()).map(|node| node.name.as_str()));
+    let is_open =
+        |name: &NodeName| lacking.contains(&name.as_str()) || records.unproven.iter().any(|one| one.node == *name);
     let proven = nodes.iter().filter(|node| !is_open(&node.name)).count();
     let untested = records.unproven.iter().filter(|one| one.failed_at.is_none()).count();
     let methods = nodes.iter().map(|node| node.methods.len()).sum::<usize>();
     let value = match untested == methods {
         true => "Not tested yet".into(),
-        false if proven < all && methods > all && records.unprotected.is_empty() => {
+        false if proven < all && methods > all && lacking.is_empty() => {
             let proven = methods.saturating_sub(records.unproven.len());
             sentence!("{proven} of {methods} methods proven", proven, methods).into()
         }
@@ -221,6 +224,10 @@ fn fencing(snapshot: &Snapshot, conf: Option<&Conf>, who: &Principal) -> Tile {
     };
     match records.unproven.first() {
         _ if proven == all => tile(value, "Tested with a reboot".into()),
+        _ if !lacking.is_empty() => Tile {
+            is_call: true,
+            ..tile(value, sentence!("No fence method for {nodes}", nodes = lacking.join(", ")).into())
+        },
         Some(next) if who.may(Role::Operator) && can_test_fencing(snapshot) => Tile {
             value,
             note: sentence!("Test fencing of {node}", node = next.node).into(),

@@ -4,7 +4,7 @@ use askama::Template;
 use backend::language::filters;
 use model::sentence;
 use model::sentence::Text;
-use model::status::Command;
+use model::status::{ClusterStatus, Command};
 
 use crate::Shell;
 
@@ -63,6 +63,16 @@ impl Effect {
         };
         let line = management::formats::commands::of_request;
         Some(Self { heading: heading.into(), text, commands: commands.iter().map(line).collect::<Vec<_>>().join("\n") })
+    }
+
+    /// Corrects the text if all requests are moves to the present owner.
+    #[must_use]
+    pub fn given(self, commands: &[Command], status: Option<&ClusterStatus>) -> Self {
+        let stays = |command: &Command| {
+            let Command::Relocate { service, to: Some(node), .. } = command else { return false };
+            status.and_then(|status| status.service(service)).is_some_and(|it| it.owner.as_ref() == Some(node))
+        };
+        if commands.iter().all(stays) { Self { text: "The service already runs on this node.", ..self } } else { self }
     }
 }
 

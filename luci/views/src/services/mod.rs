@@ -15,6 +15,7 @@ pub mod templates;
 pub mod tiles;
 pub mod uptime;
 
+use crate::layout::problems::ProblemView;
 use askama::Template;
 use management::health::why;
 use model::conf::types::Conf;
@@ -96,6 +97,14 @@ pub struct ServicePanel {
     pub blocked: Option<String>,
     pub csrf: String,
     pub requests: RequestsPanel,
+    /// What could go wrong at its next failover. The panel itself shows the present state.
+    pub risks: Vec<ProblemView>,
+}
+
+fn risks_of(cluster: &str, service: &ServiceName, snapshot: &Snapshot, who: &Principal) -> Vec<ProblemView> {
+    let mut problems = snapshot.health().problems;
+    problems.retain(|it| it.kind.can_be_accepted() && !it.planned && it.services.contains(service));
+    problems.into_iter().map(|problem| ProblemView::new(cluster, problem, snapshot, who)).collect()
 }
 
 impl ServicePanel {
@@ -179,6 +188,7 @@ impl ServicePanel {
             blocked,
             csrf: who.csrf().to_owned(),
             requests,
+            risks: risks_of(cluster, name, snapshot, who),
         }
     }
 }

@@ -1,5 +1,8 @@
 //! Which change the overview offers to undo.
 
+use backend::repo::configuration::versions::{ConfEntry, ConfOrigin};
+use model::conf::services::data_id::is_only_change;
+use model::ids::ConfVersion;
 use views::overview::pages::LastChange;
 
 #[test]
@@ -13,8 +16,28 @@ fn recording_the_id_of_a_database_is_no_change_to_undo() {
     };
     let new = conf("", "");
     let recorded = conf("data_id='7'", "");
-    assert!(LastChange::is_bookkeeping(&new, &recorded));
-    assert!(!LastChange::is_bookkeeping(&new, &conf("data_id='7'", "<service name='web'/>")));
-    assert!(!LastChange::is_bookkeeping(&recorded, &conf("data_id='8'", "")));
-    assert!(!LastChange::is_bookkeeping(&new, &new));
+    assert!(is_only_change(&new, &recorded));
+    assert!(!is_only_change(&new, &conf("data_id='7'", "<service name='web'/>")));
+    assert!(!is_only_change(&recorded, &conf("data_id='8'", "")));
+    assert!(!is_only_change(&new, &new));
+}
+
+#[test]
+fn creation_of_a_database_can_be_undone_after_the_cluster_has_recorded_its_id() {
+    let entry = |version, author: &str, origin| ConfEntry {
+        version: ConfVersion(version),
+        digest: String::new().into(),
+        author: Some(author.into()),
+        message: "".into(),
+        origin,
+        at: 0,
+        accepted: true,
+    };
+    let versions = [
+        entry(3, "rgmanager", ConfOrigin::Node),
+        entry(2, "anna", ConfOrigin::Luci),
+        entry(1, "anna", ConfOrigin::Luci),
+    ];
+    let change = LastChange::new(&versions, 0).unwrap();
+    assert_eq!((change.before, change.undescribed), (ConfVersion(1), None));
 }

@@ -131,6 +131,7 @@ fn status_of(members: members::Members) -> ClusterStatus {
         standby: false,
         targets: Vec::new(),
         watches: Vec::new(),
+        interruption: None,
         alarms: Vec::new(),
         attributes: std::collections::BTreeMap::new(),
     });

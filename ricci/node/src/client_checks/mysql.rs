@@ -105,6 +105,19 @@ fn read_greeting(packet: &[u8]) -> Option<Greeting<'_>> {
     Some(Greeting { has_tls: u32::from(capabilities) & WITH_TLS != 0, salt, plugin })
 }
 
+/// The first part of a login, which is also the request for TLS.
+fn login_head(flags: u32) -> Vec<u8> {
+    [&flags.to_le_bytes()[..], &(1_u32 << 24).to_le_bytes(), &[UTF8MB4], &[0; 23]].concat()
+}
+
+/// The connection, if the server now expects a TLS handshake.
+pub(super) async fn request_tls(wire: BoxedStream) -> Option<BoxedStream> {
+    let mut session = Session { wire, sequence: 0 };
+    read_greeting(&session.read().await.ok()?).filter(|greeting| greeting.has_tls)?;
+    session.write(&login_head(CAPABILITIES | WITH_TLS)).await.ok()?;
+    Some(session.wire)
+}
+
 pub(super) async fn ask(request: Request<'_>, wire: BoxedStream) -> Result<(), RequestFault> {
     let user = request.check.attribute("user");
     let database = request.check.attribute("database");
@@ -127,7 +140,7 @@ async fn log_in(login: Login<'_>, wire: BoxedStream) -> Result<Option<Session>, 
     let greeting = read_greeting(&packet).ok_or_else(|| RequestFault::other_protocol(NAME))?;
     let is_encrypted = greeting.has_tls && encrypts;
     let flags = CAPABILITIES | database.map_or(0, |_| WITH_DATABASE) | if is_encrypted { WITH_TLS } else { 0 };
-    let mut login = [&flags.to_le_bytes()[..], &(1_u32 << 24).to_le_bytes(), &[UTF8MB4], &[0; 23]].concat();
+    let mut login = login_head(flags);
     if is_encrypted {
         session.write(&login).await?;
         session.wire = tls::for_database(check, session.wire).await?;

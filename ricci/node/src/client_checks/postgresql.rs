@@ -62,6 +62,12 @@ async fn await_ready(wire: &mut BoxedStream, login: Login<'_>) -> Result<(), Req
     Err(RequestFault::other_protocol(NAME))
 }
 
+/// The connection, if the server now expects a TLS handshake.
+pub(super) async fn request_tls(mut wire: BoxedStream) -> Option<BoxedStream> {
+    send(&mut wire, &message(b"", &TLS_REQUEST.to_be_bytes())).await.ok()?;
+    (wire.read_u8().await.ok()? == b'S').then_some(wire)
+}
+
 /// Uses TLS if the server offers it. Returns a connection that is ready for a query.
 pub async fn log_in(mut wire: BoxedStream, login: Login<'_>) -> Result<BoxedStream, RequestFault> {
     send(&mut wire, &message(b"", &TLS_REQUEST.to_be_bytes())).await?;

@@ -1,11 +1,12 @@
 //! TLS for client checks.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use machine::atomic_files::off_loop;
 use model::conf::services::client_checks::ClientCheck;
+use model::conf::services::databases::DatabaseKind;
 use model::sentence;
 use pinning::Trust;
 use rustls::ClientConfig;
@@ -20,6 +21,7 @@ use super::{BoxedStream, RequestFault, quote};
 
 /// The system's certificate authorities are read again after this time.
 const AUTHORITIES_LIFE: Duration = Duration::from_secs(60);
+const DATABASE_LIMIT: Duration = Duration::from_secs(5);
 
 fn failed(error: impl std::fmt::Display) -> RequestFault {
     RequestFault::error(sentence!("TLS failed: {error}", error = quote(error.to_string().as_bytes())))
@@ -85,6 +87,21 @@ pub async fn served_certificate(
         dates(stream.get_ref().1.peer_certificates()?.first()?).ok()
     };
     tokio::time::timeout(Duration::from_millis(check.timeout_ms), read).await.ok()?
+}
+
+/// The same for a replicated database. `None` also if its server offers no TLS.
+pub async fn database_certificate(kind: DatabaseKind, address: SocketAddr) -> Option<[time::OffsetDateTime; 2]> {
+    let read = async {
+        let wire: BoxedStream = Box::new(tokio::net::TcpStream::connect(address).await.ok()?);
+        let wire = match kind {
+            DatabaseKind::Postgresql => super::postgresql::request_tls(wire).await,
+            DatabaseKind::Mariadb => super::mysql::request_tls(wire).await,
+            DatabaseKind::Redis | DatabaseKind::Valkey => None,
+        };
+        let stream = handshake(None, unverified().ok()?, wire?).await.ok()?;
+        dates(stream.get_ref().1.peer_certificates()?.first()?).ok()
+    };
+    tokio::time::timeout(DATABASE_LIMIT, read).await.ok()?
 }
 
 fn dates(certificate: &[u8]) -> Result<[time::OffsetDateTime; 2], RequestFault> {

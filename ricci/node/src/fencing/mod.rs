@@ -12,7 +12,6 @@ pub mod own_bmc;
 pub mod pinned_agent;
 mod refused_logins;
 pub mod sbd;
-pub mod silent_devices;
 #[expect(unsafe_code, reason = "the ioctls of watchdogs have no safe wrapper")]
 pub mod watchdog;
 pub mod watchdog_devices;

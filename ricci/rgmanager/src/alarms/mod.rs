@@ -208,7 +208,7 @@ impl Alarms {
     }
 
     /// Replaces the alarms of a source, and logs what begins and ends. Returns whether anything changed.
-    fn set(&mut self, source: AlarmSource, mut alarms: Vec<Alarm>) -> bool {
+    pub(super) fn set(&mut self, source: AlarmSource, mut alarms: Vec<Alarm>) -> bool {
         let known = self.own.entry(source).or_default();
         for alarm in &mut alarms {
             match known.iter().find(|old| old.cause == alarm.cause) {

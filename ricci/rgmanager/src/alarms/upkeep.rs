@@ -2,6 +2,7 @@
 //! moves a service: the next node would have the same fault.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,8 +14,9 @@ use model::conf::types::{Conf, Service};
 use model::ids::{NodeName, ServiceName, Time};
 use model::rhel6_text::{ServiceState, shell_word};
 use model::sentence;
+use model::sentence::Sentence;
 use model::status::{Alarm, AlarmKind};
-use node::client_checks::tls::served_certificate;
+use node::client_checks::tls::{database_certificate, served_certificate};
 use time::OffsetDateTime;
 use tokio::sync::{mpsc, watch};
 
@@ -45,21 +47,21 @@ async fn alarms_of(service: &Service, node: &NodeName, at: Time) -> Vec<Alarm> {
             found.push(Alarm::new(AlarmKind::Job, cause, remedy, at));
         }
     }
+    let expiry = |dates: Option<[OffsetDateTime; 2]>, remedy: Sentence| {
+        let [_, until] = dates.filter(|dates| expires_soon(*dates, OffsetDateTime::now_utc()))?;
+        let date = until.date().to_string();
+        let cause = sentence!("The certificate of {name} is valid only until {date}", name, date);
+        Some(Alarm::new(AlarmKind::Certificate, cause, remedy, at))
+    };
     for check in service.checks.iter().filter(|check| check.kind == CheckKind::Https) {
         let dates = Box::pin(served_certificate(check, node)).await;
-        if let Some([_, until]) = dates.filter(|dates| expires_soon(*dates, OffsetDateTime::now_utc())) {
-            let cause = sentence!(
-                "The certificate of {name} is valid only until {date}",
-                name,
-                date = until.date().to_string()
-            );
-            found.push(Alarm::new(
-                AlarmKind::Certificate,
-                cause,
-                sentence!("Renew it on {node}, and reload the server", node),
-                at,
-            ));
-        }
+        found.extend(expiry(dates, sentence!("Renew it on {node}, and reload the server", node)));
+    }
+    if let Some(database) = &service.database {
+        let dates = Box::pin(database_certificate(database.kind, (Ipv4Addr::LOCALHOST, database.port).into())).await;
+        let advice = sentence!("Renew it on all nodes. Then load it with:");
+        let command = format!("ccs --restartdatabase {}", shell_word(name));
+        found.extend(expiry(dates, Alarm::remedy_with(advice, command)));
     }
     found.dedup();
     found.into_iter().map(|alarm| Alarm { service: Some(service.name.clone()), ..alarm }).collect()

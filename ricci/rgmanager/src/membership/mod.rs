@@ -2,6 +2,7 @@
 //! the groups beside the engine's, and keeping the links up while other programs reload their settings.
 
 pub(crate) mod group;
+pub(crate) mod last_alive;
 pub(crate) mod leaving;
 pub(crate) mod link_addresses;
 pub(crate) mod pauses;

@@ -383,6 +383,7 @@ impl EvidenceLedger {
             let evidence = evidence.map(|it| if is_current { it } else { without_prediction(it) });
             service.evidence = evidence.filter(|_| service.is_enabled()).map(Box::new);
         }
+        mark_stranded_dependents(status, conf);
         self.has_begun |= !status.services.is_empty();
         status.evidence = Some(Box::new(cluster));
     }
@@ -484,6 +485,22 @@ impl EvidenceLedger {
         evidence.limit_ms =
             if is_unserved && service.owner.is_some() { limit_ms(configured) } else { UNSERVED_LIMIT_MS };
         Some(evidence)
+    }
+}
+
+/// A service that no standby can start keeps those down that need it and fail together with it.
+fn mark_stranded_dependents(status: &mut ClusterStatus, conf: &Conf) {
+    let is_stranded = |it: &&ServiceStatus| it.evidence.as_ref().is_some_and(|it| it.failed_everywhere().is_some());
+    let mut open =
+        Vec::from_iter(status.services.iter().filter(is_stranded).map(|it| (it.name.clone(), it.owner.clone())));
+    while let Some((needed, owner)) = open.pop() {
+        let dependents = conf.dependents(&needed);
+        for service in status.services.iter_mut().filter(|it| it.owner == owner && dependents.contains(&it.name)) {
+            if let Some(evidence) = service.evidence.as_mut().filter(|it| it.failed_everywhere().is_none()) {
+                evidence.stranded_dependency = Some(needed.clone());
+                open.push((service.name.clone(), owner.clone()));
+            }
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Has ricci look at the files of each service in turn, and makes alarms of what lasts. The daemon itself reads none
 //! of these files, so neither their size nor a hanging disk can get the node fenced.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -67,6 +67,14 @@ struct PendingAlarm {
     is_suspended: bool,
 }
 
+impl WatchedService {
+    /// What is wrong with synchronized files, while its alarm waits for the end of `GRACE`.
+    fn pending_fault(&self, now: Instant) -> Option<&Sentence> {
+        let is_pending = |fault: &&PendingAlarm| fault.unchecked.is_none() && now < fault.shown_from;
+        Some(&self.fault.as_ref().filter(is_pending).filter(|_| self.is_declared)?.alarm.cause)
+    }
+}
+
 #[derive(Clone)]
 pub(crate) struct FileWatch {
     socket: PathBuf,
@@ -119,6 +127,23 @@ impl FileWatch {
             Some(why) => vec![sentence!("the files of {name}, because {why}", name = service.bare(), why)],
             None => watched.skipped.clone(),
         }
+    }
+
+    /// The services for which `pending_fault` has a result.
+    pub(crate) fn pending_services(&self) -> BTreeSet<ServiceName> {
+        let now = Instant::now();
+        lock(&self.services)
+            .iter()
+            .filter(|(_, it)| it.pending_fault(now).is_some())
+            .map(|(name, _)| name.clone())
+            .collect()
+    }
+
+    /// A fault that has no alarm yet, as something that a trial cannot vouch for.
+    pub(crate) fn pending_fault(&self, service: &ServiceName) -> Option<Sentence> {
+        let services = lock(&self.services);
+        let text = services.get(service)?.pending_fault(Instant::now())?;
+        Some(sentence!("whether this prevents a start: {text}", text))
     }
 
     /// Runs until the driver ends.

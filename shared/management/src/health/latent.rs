@@ -11,7 +11,7 @@ use model::status::{
     ClusterEvidence, ClusterStatus, FENCE_PROOF_LIFE_MS, FenceProof, FenceVerdict, Membership, ServiceStatus,
 };
 
-use super::consequences::fencing_may_fail;
+use super::catalogue::fencing_may_fail;
 use super::planned_work::TaskActivity;
 use super::problem::{Acceptance, Problem, ProblemKind, Remedy, list};
 use crate::health::checks::{self, Check, Finding};
@@ -93,9 +93,12 @@ pub(super) fn problems(
         problem.kind == ProblemKind::NodeFailed || matches!(problem.remedies[..], [Remedy::TestFencing { .. }])
     };
     let has_failed = |node: &NodeName| present.iter().filter(is_of_fencing).any(|one| one.nodes.contains(node));
-    let mut problems = findings(&records.findings, &has_failed);
-    // The nodes report a dead link themselves.
-    problems.retain(|found| present.iter().all(|one| one.summary != found.summary));
+    let is_hidden = |finding: &Finding| match (finding.check, &finding.node) {
+        (Check::Fencing, Some(node)) => has_failed(node),
+        (Check::Disk, Some(node)) => status.and_then(|it| it.node(node)).is_some_and(checks::cannot_write),
+        _ => false,
+    };
+    let mut problems = findings(records.findings.iter().filter(|(finding, _)| !is_hidden(finding)));
     let unprotected: Vec<NodeName> = records.unprotected.iter().filter(|node| !has_failed(node)).cloned().collect();
     let consequence = match status.is_some_and(|status| status.services.iter().any(ServiceStatus::skips_fencing)) {
         true => sentence!("Services that need fencing stay down if their node fails"),
@@ -201,33 +204,27 @@ fn by_acceptance(kind: ProblemKind, nodes: Vec<NodeName>, records: &Records, now
 }
 
 /// One problem per finding, but only one per fence device, however many nodes use it.
-fn findings(findings: &[(Finding, Time)], has_failed: &impl Fn(&NodeName) -> bool) -> Vec<Problem> {
+fn findings<'a>(findings: impl Iterator<Item = &'a (Finding, Time)>) -> Vec<Problem> {
     let mut problems: Vec<Problem> = Vec::new();
-    for (finding, since) in findings.iter().filter(|(finding, _)| finding.severity != checks::Severity::Unknown) {
-        if finding.check == Check::Fencing {
-            // `Records::unprotected` is more recent than a finding without a device.
-            if !finding.is_of_device() || finding.node.as_ref().is_some_and(has_failed) {
-                continue;
-            }
-            // The remedy names the device.
-            if let Some(same) = problems.iter_mut().find(|one| one.advice.as_ref() == Some(&finding.remedy)) {
-                same.nodes.extend(finding.node.clone());
-                same.nodes.dedup();
-                if same.nodes.len() > 1 {
-                    same.consequence = Some(sentence!("Services may stay down if their node fails").into());
-                }
-                same.since = same.since.min(Some(*since));
-                continue;
-            }
-        }
+    for (finding, since) in findings.filter(|(finding, _)| finding.severity != checks::Severity::Unknown) {
         let device = checks::device_in_advice(&finding.remedy).filter(|_| finding.is_of_device());
+        let edit = device.map(|device| Remedy::EditFenceDevice { device: device.to_owned() });
+        if let Some(same) = problems.iter_mut().find(|one| edit.is_some() && one.remedies.first() == edit.as_ref()) {
+            same.nodes.extend(finding.node.clone());
+            same.nodes.dedup();
+            if same.nodes.len() > 1 {
+                same.consequence = Some(sentence!("Services may stay down if their node fails").into());
+            }
+            same.since = same.since.min(Some(*since));
+            continue;
+        }
         // Accepting a warning does not accept the error that it becomes.
         let level = if finding.severity == checks::Severity::Error { "error" } else { "warning" };
         let problem = Problem::new(ProblemKind::Check, &format!("{}/{level}", finding.key()), finding.text.clone())
             .since(*since)
             .consequence(finding.consequence())
             .advice(finding.remedy.clone())
-            .remedies(device.map(|device| Remedy::EditFenceDevice { device: device.to_owned() }))
+            .remedies(edit)
             .remedies([Remedy::ShowChecks]);
         let is_minor = finding.severity != checks::Severity::Error;
         problems.push(Problem { nodes: finding.node.iter().cloned().collect(), is_minor, ..problem });

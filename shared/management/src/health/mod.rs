@@ -7,9 +7,9 @@
 
 pub mod agent_differences;
 mod backups;
+mod catalogue;
 pub mod checks;
 mod client_checks;
-mod consequences;
 mod database_copies;
 mod databases;
 pub mod diagnosis;
@@ -82,6 +82,8 @@ pub struct Ricci<'a> {
     pub silence: UnreachableCause,
     /// The machine has just booted, and starts the cluster software by itself.
     pub is_booting: bool,
+    /// A user has just asked luci to reboot it.
+    pub is_rebooting: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -222,9 +224,17 @@ fn covers(key: &str, problem: &Problem) -> bool {
     let is_of_nodes = matches!(problem.kind, ProblemKind::NoFenceMethod | ProblemKind::FencingUntested);
     let trial = problem.services.first().zip(problem.nodes.first()).map(|(service, node)| trial_key(service, node));
     let is_of_trial = trial.is_some_and(|trial| trial == key) && problem.key.starts_with(key);
+    let method = problem.key.strip_prefix("failover/").filter(|_| problem.services.is_empty());
     key == problem.key
         || is_of_trial
+        || method.is_some_and(|method| is_of_method(key, method))
         || (is_of_nodes && problem.nodes.iter().all(|node| latent::names(key, problem.kind, node)))
+}
+
+/// Whether this is a key of the silent fence method `NODE/METHOD`. Release 0.6.0 also stored one for each of its devices.
+fn is_of_method(key: &str, method: &str) -> bool {
+    let of_device = key.strip_prefix("check/fencing/").and_then(|rest| Some(rest.rsplit_once(' ')?.0));
+    key.strip_prefix("failover/").or(of_device) == Some(method)
 }
 
 fn of_status(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Vec<Problem> {

@@ -1,15 +1,19 @@
 //! Problems of quorum and of nodes.
 
-use model::ids::NodeName;
+use model::ids::{NodeName, Time};
 use model::sentence;
 use model::sentence::Sentence;
 use model::status::{
     AddressReason, Alarm, AlarmKind, AlarmTopic, CheckCode, CheckResult, ClusterStatus, FenceConfirmationKind,
     FenceVerdict, FencingStatus, FencingStep, Membership, NodeStatus, Reason, ServiceStatus, fencing_advice,
+    risk_digest,
 };
 
 use super::problem::{Problem, ProblemKind, Remedy, list};
-use super::{Records, Ricci, UnreachableCause, consequences, fence_failures, without_fencing};
+use super::{Records, Ricci, UnreachableCause, catalogue, fence_failures, without_fencing};
+
+/// A node needs longer to return and fail again, and the clocks of two members differ less.
+const EARLIER_MS: u64 = 3_000;
 
 pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &Records) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -67,12 +71,16 @@ fn membership(node: &NodeStatus, status: &ClusterStatus, riccis: &[Ricci<'_>], r
     match node.member {
         Membership::Member => None,
         Membership::Absent if !node.configured => None,
+        Membership::Absent if riccis.iter().any(|ricci| ricci.node == name && ricci.is_rebooting) => Some(
+            Problem::of_node(ProblemKind::NodeAbsent, name, sentence!("{node} is rebooting", node = name))
+                .next(sentence!("{name} can run services once it has joined.", name)),
+        ),
         Membership::Absent if riccis.iter().any(|ricci| ricci.node == name && ricci.is_booting) => Some(
             Problem::of_node(ProblemKind::NodeAbsent, name, sentence!("{name} is booting", name))
                 .next(sentence!("{name} can run services once it has joined.", name)),
         ),
         Membership::Absent => Some(match join(node, riccis) {
-            None if !node.online => offline(node, status),
+            None if !node.online => offline(node, status, records),
             join => {
                 let summary = sentence!("The cluster software is not running on {name}", name);
                 let advice = match node.last_fenced.as_ref().is_some_and(|fenced| fenced.witnessed_reboot.is_none()) {
@@ -101,17 +109,19 @@ fn membership(node: &NodeStatus, status: &ClusterStatus, riccis: &[Ricci<'_>], r
 }
 
 /// A node that is not online. If it was fenced, the summary says where its services are now.
-fn offline(node: &NodeStatus, status: &ClusterStatus) -> Problem {
+fn offline(node: &NodeStatus, status: &ClusterStatus, records: &Records) -> Problem {
     let name = &node.name;
     let Some(fenced) = node.last_fenced.as_ref().filter(|fenced| fenced.witnessed_reboot.is_none()) else {
         return Problem::of_node(ProblemKind::NodeAbsent, name, sentence!("{name} is not in the cluster", name))
             .advice(sentence!("Power on {name} and start its cluster software.", name));
     };
-    let moved: Vec<&ServiceStatus> = status
-        .services
-        .iter()
-        .filter(|service| service.owner.is_some() && is_taken_from(&service.reason, name))
-        .collect();
+    // A service without fencing moves before its node is fenced.
+    let lost_at = records.losses.get(name.as_str()).map(|(from, _)| *from);
+    let has_moved = |service: &&ServiceStatus| {
+        let since = if service.skips_fencing() { lost_at } else { Some(fenced.at) };
+        service.owner.is_some() && has_moved_from(service, name, since)
+    };
+    let moved = Vec::from_iter(status.services.iter().filter(has_moved));
     let mut owners: Vec<NodeName> = moved.iter().filter_map(|service| service.owner.clone()).collect();
     owners.sort();
     owners.dedup();
@@ -129,7 +139,13 @@ fn offline(node: &NodeStatus, status: &ClusterStatus) -> Problem {
     })
 }
 
-pub(super) fn is_taken_from(reason: &Reason, failed: &NodeName) -> bool {
+/// Whether the failure at `since` has moved the service. Its reason also outlasts earlier failures of the node.
+pub(super) fn has_moved_from(service: &ServiceStatus, failed: &NodeName, since: Option<Time>) -> bool {
+    let is_earlier = service.last_transition.zip(since).is_some_and(|(at, since)| since.since_ms(at) > EARLIER_MS);
+    is_taken_from(&service.reason, failed) && !is_earlier
+}
+
+fn is_taken_from(reason: &Reason, failed: &NodeName) -> bool {
     match reason {
         Reason::Placed { because, .. } => is_taken_from(because, failed),
         Reason::OwnerFenced { node } | Reason::OwnerDown { node, .. } => node == failed,
@@ -255,20 +271,14 @@ pub(super) fn difference_key(node: &NodeName, alarm: &Alarm) -> Option<String> {
 }
 
 fn alarm(node: &NodeName, alarm: &Alarm) -> Problem {
-    // The node itself is healthy, so a maintenance need not wait.
-    let kind = match alarm.kind {
-        AlarmKind::Folder => ProblemKind::Replication,
-        AlarmKind::Files => ProblemKind::Failover,
-        AlarmKind::Job | AlarmKind::Certificate | AlarmKind::Pooler => ProblemKind::Upkeep,
-        _ => ProblemKind::Alarm,
-    };
+    let catalogue::FaultRow { kind, consequence, .. } = catalogue::of_alarm(node, alarm);
     // The key of a risk is typed, and must not cover another cause.
     let subject = match alarm.service.as_ref().filter(|_| kind.can_be_accepted()) {
-        Some(service) => format!("{:.8}/{service}", model::conf::digest(&alarm.cause.text()).0),
-        None if kind.can_be_accepted() => format!("{:.8}/{node}", model::conf::digest(&alarm.cause.text()).0),
+        Some(service) => format!("{}/{service}", risk_digest(&alarm.cause)),
+        None if kind.can_be_accepted() => format!("{}/{node}", risk_digest(&alarm.cause)),
         None => format!("{node}/{}", alarm.cause),
     };
-    let problem = Problem::new(kind, &subject, alarm.cause.clone()).consequence(consequences::of_alarm(node, alarm));
+    let problem = Problem::new(kind, &subject, alarm.cause.clone()).consequence(consequence);
     let problem = problem.remedies(match (alarm.topic.clone(), alarm.service.clone()) {
         (Some(AlarmTopic::FolderSpace { folder }), Some(service)) => Some(Remedy::GrowFolder { service, folder }),
         _ => None,

@@ -6,8 +6,8 @@ use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::Text;
 use model::status::{
-    AddressFault, AddressReason, CheckResult, CheckState, ClusterStatus, Protection, ServiceStatus, trial_key,
-    unanswered,
+    AddressFault, AddressReason, CheckCode, CheckResult, CheckState, ClusterStatus, Protection, ServiceStatus,
+    trial_key, unanswered,
 };
 use model::survival::WeakPointCause;
 use schemars::JsonSchema;
@@ -136,7 +136,8 @@ impl Health {
         let of_kind = |kind| self.accepted.iter().filter(move |it| it.kind == kind);
         let is_accepted = |check: &CheckResult| {
             let keys = [check.key(&service.name), trial_key(&service.name, &check.node)];
-            let is_of_device = |it: &Problem| it.services.is_empty() && it.cause.as_ref() == Some(&check.text);
+            let is_of_device =
+                |it: &Problem| check.code == CheckCode::FenceDevice && super::is_of_method(&it.key, &check.subject);
             of_kind(ProblemKind::Failover).any(|it| keys.contains(&it.key) || is_of_device(it))
         };
         match service.evidence.as_ref().and_then(|it| it.weak_point.as_ref()).map(|point| &point.cause) {

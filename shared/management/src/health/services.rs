@@ -20,7 +20,7 @@ pub fn is_down(status: &ServiceStatus) -> bool {
         ServiceState::Stopped => {
             let blocked = |reason: &Reason| match reason {
                 Reason::Locked => false,
-                Reason::Frozen => !is_planned(&status.reason),
+                Reason::Frozen => !status.reason.is_intended() && status.reason != Reason::New,
                 _ => true,
             };
             status.failure.is_some() || status.waits_for.as_ref().is_some_and(blocked)
@@ -215,6 +215,12 @@ fn down(service: &ServiceStatus) -> Problem {
         (ServiceState::Stopped | ServiceState::Disabled, _) if service.failure.is_some() => {
             own(is_down).advice(advice_after_failure(name)).remedies([Remedy::Start { service: full_name }])
         }
+        (ServiceState::Stopped, Some(Reason::Frozen)) => own(is_down)
+            .cause(sentence!("The service is frozen, so the cluster does not start it"))
+            .advice(
+                sentence!("Unfreeze the service.").with_command(sentence!("Run:"), format!("clusvcadm -U {full_name}")),
+            )
+            .remedies([Remedy::Unfreeze { service: full_name }]),
         // Services that wait for the same thing share the problem.
         (ServiceState::Stopped | ServiceState::Recoverable, Some(waits)) => problem(&waits.text(), is_down)
             .cause(waits.sentence())

@@ -39,7 +39,8 @@ fn summaries(health: &Health) -> Vec<(Severity, &str)> {
 }
 
 fn device_finding(node: &str) -> (Finding, Time) {
-    let (text, remedy) = (format!("pdu of {node} refuses").into(), "Check pdu.".into());
+    let text = format!("pdu of {node} refuses").into();
+    let remedy = sentence!("Check the power, network, address and login of {device}.", device = "pdu").into();
     let (node, subject) = (Some(node.into()), "power 0".into());
     (Finding { check: Check::Fencing, node, subject, severity: checks::Severity::Error, text, remedy }, Time(5))
 }
@@ -92,7 +93,9 @@ fn frozen_service_is_down_unless_an_operator_has_stopped_it() {
     };
     let lost = problems(json!({ "code": "owner-fenced", "node": "node2" }));
     assert_eq!(summaries(&lost), [(Severity::Error, "db is down")]);
-    assert_eq!(lost.problems[0].cause.as_deref(), Some("it is frozen (to unfreeze: clusvcadm -U)"));
+    assert!(matches!(lost.problems[0].remedies[..], [Remedy::Unfreeze { .. }]));
+    // As after a power cut of all nodes.
+    assert_eq!(summaries(&problems(json!({ "code": "autostart" }))), [(Severity::Error, "db is down")]);
     let stopped = problems(json!({ "code": "requested", "verb": "stop", "origin": "anna" }));
     assert_eq!(summaries(&stopped), [(Severity::Warning, "db is enabled but not available")]);
 }
@@ -141,6 +144,7 @@ fn node_that_cannot_be_fenced_is_one_problem_with_its_services_its_ricci_and_its
         failure: Some((Time(6), "timed out".into())),
         silence: UnreachableCause::Unreachable,
         is_booting: false,
+        is_rebooting: false,
     }];
     let health = evaluate(&status, &riccis, &Records { findings: vec![device_finding("node3")], ..Records::default() });
     assert_eq!(summaries(&health), [(Severity::Error, "2 services are down: node3 cannot be fenced")]);
@@ -319,6 +323,7 @@ fn faults_beside_running_services_are_warnings() {
             failure: Some((Time(6), "refused".into())),
             silence: UnreachableCause::Refused,
             is_booting: false,
+            is_rebooting: false,
         }],
         &records,
     );
@@ -587,7 +592,13 @@ fn silence_of_ricci_has_the_advice_of_its_kind() {
         (UnreachableCause::Unreachable, "luci cannot reach node1"),
         (UnreachableCause::Unpaired, "node1 is no longer paired with luci"),
     ] {
-        let riccis = [Ricci { node: &node, failure: Some((Time(6), "why".into())), silence, is_booting: false }];
+        let riccis = [Ricci {
+            node: &node,
+            failure: Some((Time(6), "why".into())),
+            silence,
+            is_booting: false,
+            is_rebooting: false,
+        }];
         let problems = evaluate(&status, &riccis, &Records::default()).problems;
         assert_eq!((problems[0].summary.as_str(), problems.len()), (headline, 2), "the hazard stays");
         assert_eq!(problems[0].advice.as_ref().unwrap().contains("restart"), silence == UnreachableCause::Refused);
@@ -802,10 +813,18 @@ fn new_database_is_planned_work_until_its_first_start_fails() {
 fn booting_node_needs_no_action() {
     let status = status(|all| all["nodes"][2]["member"] = "absent".into());
     let node = NodeName::from("node3");
-    for (is_booting, summary) in [(true, "node3 is booting"), (false, "The cluster software is not running on node3")] {
-        let riccis = [Ricci { node: &node, failure: None, silence: UnreachableCause::Refused, is_booting }];
+    for (is_booting, is_rebooting, summary) in [
+        (true, false, "node3 is booting"),
+        (false, true, "node3 is rebooting"),
+        (false, false, "The cluster software is not running on node3"),
+    ] {
+        let riccis =
+            [Ricci { node: &node, failure: None, silence: UnreachableCause::Refused, is_booting, is_rebooting }];
         let health = evaluate(&status, &riccis, &Records::default());
-        assert_eq!((health.headline.as_str(), health.problems[0].advice.is_none()), (summary, is_booting));
+        assert_eq!(
+            (health.headline.as_str(), health.problems[0].advice.is_none()),
+            (summary, is_booting || is_rebooting)
+        );
     }
 }
 
@@ -846,4 +865,33 @@ fn cluster_is_ready_only_without_problems_and_without_a_no() {
     assert_eq!(answer(None, true, &["fencing-untested/node1"]), (ClusterVerdict::Ready, 1));
     assert_eq!(answer(Some("no disk"), true, &[]), (ClusterVerdict::NotReady, 0));
     assert_eq!(answer(Some("no disk"), false, &["failover/service:db/node2"]), (ClusterVerdict::AcceptedRisk, 0));
+}
+
+#[test]
+fn node_that_fails_again_while_idle_has_moved_no_service() {
+    for (moved_at, expected) in [(61_000, "node3 is offline; db moved to node1"), (20_000, "node3 is offline")] {
+        let status = status(|all| {
+            let fenced = json!({ "at": 60_000, "how": { "how": "agent", "by": "node1", "method": "power" }, "witnessed_gone": true });
+            set(&mut all["nodes"][2], &json!({ "member": "absent", "online": false, "last_fenced": fenced }));
+            let moved = json!({ "last_transition": moved_at, "reason": { "code": "owner-fenced", "node": "node3" } });
+            set(&mut all["services"][0], &moved);
+        });
+        assert_eq!(evaluate(&status, &[], &Records::default()).headline.as_str(), expected);
+    }
+}
+
+#[test]
+fn silent_device_stays_accepted_under_the_key_of_release_0_6_0() {
+    let method = json!({ "node": "node2", "method": "power", "devices": "pdu", "state": "silent", "by": "node1" });
+    let status = status(|all| all["evidence"] = json!({ "fencing": [method] }));
+    for (key, accepted) in [
+        ("failover/node2/power", 1),
+        ("check/fencing/node2/power 0/error", 1),
+        ("check/fencing/node3/power 0/error", 0),
+    ] {
+        let acceptance = Acceptance { by: "anna".into(), reason: "ordered".into(), until: Time(2000) };
+        let health =
+            evaluate(&status, &[], &Records { acceptances: [(key.into(), acceptance)].into(), ..Records::default() });
+        assert_eq!((health.problems.len(), health.accepted.len()), (1 - accepted, accepted), "{key}");
+    }
 }

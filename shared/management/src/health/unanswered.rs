@@ -15,9 +15,8 @@ use model::survival::{WeakPoint, WeakPointCause};
 use super::problem::{Problem, ProblemKind, Remedy, Severity};
 use super::questions::{ReadinessStatus, served};
 use super::survives::{blocking_method, survives};
-use super::{Records, consequences, is_down};
+use super::{Records, catalogue, is_down};
 use crate::formats::commands;
-use crate::health::checks::Check;
 
 /// `known`: all other problems. One cause is shown once, so some of them hide the problems that follow from them.
 pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Problem], now: Time) -> Vec<Problem> {
@@ -26,7 +25,8 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
     if has_any(known, &[ProblemKind::NoQuorum, ProblemKind::NodeFailed]) {
         return found;
     }
-    found.extend(silent_methods(status, records, known));
+    let methods = status.evidence.iter().flat_map(|evidence| &evidence.fencing);
+    found.extend(methods.filter(|method| method.state == FenceState::Silent).map(silent));
     let hazards = status.evidence.iter().flat_map(|evidence| &evidence.hazards).map(Hazard::check);
     found.extend(hazards.map(|check| of_hazard(status, &check)));
     found.dedup_by(|one, other| one.key == other.key);
@@ -50,16 +50,6 @@ pub(super) fn problems(status: &ClusterStatus, records: &Records, known: &[Probl
 
 fn has_any(known: &[Problem], kinds: &[ProblemKind]) -> bool {
     known.iter().any(|problem| kinds.contains(&problem.kind))
-}
-
-/// The fence methods that fail rgmanager's queries, unless the scheduled check of luci already reports their node.
-fn silent_methods(status: &ClusterStatus, records: &Records, known: &[Problem]) -> Vec<Problem> {
-    let is_found_by_luci = |node: &NodeName| {
-        let is_shown = known.iter().any(|it| it.kind == ProblemKind::Check && it.nodes.contains(node));
-        is_shown && records.findings.iter().any(|(it, _)| it.check == Check::Fencing && it.node.as_ref() == Some(node))
-    };
-    let methods = status.evidence.iter().flat_map(|evidence| &evidence.fencing);
-    methods.filter(|it| it.state == FenceState::Silent && !is_found_by_luci(&it.node)).map(silent).collect()
 }
 
 /// One problem for each cause that keeps services from surviving their node, unless another problem names that cause.
@@ -154,8 +144,7 @@ fn unserved(service: &ServiceStatus, now: Time) -> Option<Problem> {
 }
 
 fn of_check(check: &CheckResult, summary: impl Into<Text>) -> Problem {
-    let kind = if check.code.row().notifies { ProblemKind::Failover } else { ProblemKind::WeakPoint };
-    let problem = Problem::new(kind, &check.subject, summary);
+    let problem = Problem::new(catalogue::of_check(check).kind, &check.subject, summary);
     Problem { nodes: vec![check.node.clone()], advice: check.advice.clone(), ..problem }
 }
 
@@ -164,7 +153,7 @@ fn of_hazard(status: &ClusterStatus, check: &CheckResult) -> Problem {
     let slow = methods.filter(|it| it.node == check.node && check.code == CheckCode::SlowFenceDevice);
     let device = slow.max_by_key(|it| it.took_ms).and_then(|it| it.devices.split(", ").next());
     of_check(check, &check.text)
-        .consequence(consequences::of_hazard(check))
+        .consequence(catalogue::of_check(check).consequence)
         .remedies(device.map(|device| Remedy::EditFenceDevice { device: device.to_owned() }))
         .remedies([Remedy::CheckAgain])
 }

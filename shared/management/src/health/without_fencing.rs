@@ -8,7 +8,7 @@ use model::status::{
     AddressReason, ClusterStatus, FencingStatus, FencingStep, Membership, NodeStatus, Reason, ServiceStatus,
 };
 
-use super::nodes::is_taken_from;
+use super::nodes::has_moved_from;
 use super::problem::{Problem, ProblemKind, Remedy, list};
 use super::services::is_down;
 
@@ -100,7 +100,8 @@ fn held_by_operator(service: &ServiceStatus, status: &ClusterStatus) -> Option<(
 
 fn summary(node: &NodeStatus, answering: &[&ServiceStatus], status: &ClusterStatus) -> Sentence {
     let name = &node.name;
-    let moved = Vec::from_iter(status.services.iter().filter(|it| it.is_served() && is_taken_from(&it.reason, name)));
+    let since = node.fencing.as_ref().map(|fencing| fencing.since);
+    let moved = Vec::from_iter(status.services.iter().filter(|it| it.is_served() && has_moved_from(it, name, since)));
     let mut owners: Vec<NodeName> = moved.iter().filter_map(|service| service.owner.clone()).collect();
     owners.sort();
     owners.dedup();

@@ -65,6 +65,8 @@ pub enum CheckCode {
     Input,
     /// The contents of the settings.
     Files,
+    /// A fault of synchronized files that is too young for an alarm.
+    FilesPending,
     /// What clients get.
     Clients,
     FenceDevice,
@@ -155,6 +157,7 @@ const TABLE: [CheckRow; CheckCode::Other as usize + 1] = {
         row(CheckCode::LastStart, "last-start", Trial, Failed),
         row(CheckCode::Input, "input", Trial, Differs),
         row(CheckCode::Files, "files", Trial, Differs),
+        row(CheckCode::FilesPending, "files-pending", Trial, Differs),
         row(CheckCode::Clients, "clients", Trial, Failed),
         row(CheckCode::FenceDevice, "fence-device", FenceQuery, Failed),
         // A second owner after a boot can destroy data.
@@ -178,6 +181,10 @@ const TABLE: [CheckRow; CheckCode::Other as usize + 1] = {
 impl CheckCode {
     pub const fn row(self) -> CheckRow {
         TABLE[self as usize]
+    }
+
+    pub fn all() -> impl Iterator<Item = Self> {
+        TABLE.iter().map(|row| row.code)
     }
 
     pub(super) fn named(name: &str) -> Self {

@@ -1,13 +1,15 @@
 //! The evidence that services would survive a failure. rgmanager adds it to the status that the engine creates, and
 //! health judges it. No decision of the engine depends on it.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
     AlarmKind, CheckCode, CheckResult, CheckState, ClientCheckState, ClusterStatus, Fault, ServiceStatus, WeakPoint,
 };
-use crate::ids::{NodeName, Time};
+use crate::ids::{NodeName, ServiceName, Time};
 use crate::rhel6_text::ServiceState;
 use crate::sentence;
 use crate::sentence::{Sentence, Text};
@@ -111,6 +113,9 @@ pub struct ServiceEvidence {
     /// It skips fencing, and has no client check that would reveal an owner that hangs while its kernel answers.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub misses_hanging_owner: bool,
+    /// A service on the same node that this one needs, and that no standby can take over.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stranded_dependency: Option<ServiceName>,
 }
 
 /// The result of trying the start of a service on a node, without starting it.
@@ -228,6 +233,12 @@ impl ServiceEvidence {
 
     /// Why no standby can take over: the trials have failed on all of them, or the fault moves with the service.
     pub fn failed_everywhere(&self) -> Option<Sentence> {
+        let of_dependency =
+            |name: &ServiceName| sentence!("no other node can start {name}, which it needs", name = name.bare());
+        self.failed_on_all_standbys().or_else(|| self.stranded_dependency.as_ref().map(of_dependency))
+    }
+
+    fn failed_on_all_standbys(&self) -> Option<Sentence> {
         if let Some(fault) = self.moving_fault() {
             return Some(failed_trial(&fault.node, &fault.text));
         }
@@ -247,6 +258,23 @@ impl ClusterStatus {
         let can_start_alone = self.evidence.as_ref().is_some_and(|evidence| evidence.start_alone_ms.is_some());
         let is_alone = self.nodes.iter().filter(|node| node.online).count() == 1;
         can_start_alone && is_alone && !self.quorum.quorate && self.phase == super::Phase::Member
+    }
+
+    /// The starts that the readiness checks expect to fail, each with the cause. A planned move is attempted despite
+    /// a doubt, so `only_certain` leaves those out.
+    pub fn failing_starts(&self, only_certain: bool) -> BTreeMap<(ServiceName, NodeName), Text> {
+        let mut all = BTreeMap::new();
+        for service in &self.services {
+            let Some(evidence) = &service.evidence else { continue };
+            if let Some(why) = evidence.failed_on_all_standbys().filter(|_| !only_certain) {
+                let others = self.nodes.iter().filter(|node| service.owner.as_ref() != Some(&node.name));
+                all.extend(others.map(|node| ((service.name.clone(), node.name.clone()), Text::from(&why))));
+            }
+            for trial in evidence.standbys.iter().filter(|trial| trial.is_certain || !only_certain) {
+                all.extend(trial.fault.clone().map(|fault| ((service.name.clone(), trial.node.clone()), fault)));
+            }
+        }
+        all
     }
 
     /// The checks of the standby that would get the service, with the files in which it differs.
@@ -285,7 +313,8 @@ impl ClusterStatus {
         if let Some(CheckResult { node, .. }) = evidence.owner.iter().flat_map(NodeTrial::problems).next() {
             all.push(sentence!("the fault on {node} moves with it", node));
         }
-        if self.checks_of_successor(service).iter().any(|check| check.state == CheckState::Differs) {
+        let differs = |check: &CheckResult| check.state == CheckState::Differs || check.code == CheckCode::FilesPending;
+        if self.checks_of_successor(service).iter().any(differs) {
             all.push(sentence!("a configuration difference on {node} causes a failure", node = trial.node));
         }
         all

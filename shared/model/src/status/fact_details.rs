@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::ids::NodeName;
+use crate::ids::{NodeName, ServiceName, Time};
 use crate::rhel6_text::ServiceState;
 
 /// What the kind, the subject and the reason of an event do not say.
@@ -20,6 +20,9 @@ pub enum FactDetail {
     Request { verb: String },
     /// How the loss of a node was noticed.
     NodeLoss(LossDetail),
+    /// Created by luci: these services stopped with their nodes, and no member was left to report that. They went down
+    /// between the time of the event and `down_by`.
+    Blackout { services: Vec<ServiceName>, down_by: Time },
     /// A detail of a later release.
     #[serde(other)]
     Other,

@@ -322,6 +322,11 @@ impl Reason {
         }
     }
 
+    /// The reason without the choice of the node.
+    pub fn cause(&self) -> &Self {
+        if let Self::Placed { because, .. } = self { because } else { self }
+    }
+
     /// Whether the service was deleted.
     pub fn is_removal(&self) -> bool {
         matches!(self, Self::Removed)

@@ -58,6 +58,7 @@ pub use prerequisites::{
 };
 pub use replication_slots::{ReplicationSlot, ReplicationSlots, SlotKind, SlotLoss, lost_slots_key};
 pub use requests::{Answer, Command, Outcome, Refusal, Request};
+pub use risk_wording::risk_digest;
 pub use services::{
     AddressFault, Failure, NodeReadiness, ReadyState, RequestStatus, ResourceState, ResourceStatus, ServiceStatus,
     with_cause,
@@ -159,6 +160,9 @@ pub struct NodeStatus {
     /// Event sources for failure detection. Only set for the local node.
     #[serde(default)]
     pub watches: Vec<Watch>,
+    /// Only set for the local node, and only if it was not stopped cleanly before this boot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interruption: Option<NodeInterruption>,
     /// Connectivity targets as this node sees them. Empty until the node has checked them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub targets: Vec<TargetStatus>,
@@ -168,6 +172,14 @@ pub struct NodeStatus {
     /// The attributes that resource agents have set for the node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub attributes: BTreeMap<String, String>,
+}
+
+/// The time in which a node was down after a crash or a power cut, by its own clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NodeInterruption {
+    /// When it last recorded that it was a working member.
+    pub last_alive: Time,
+    pub booted: Time,
 }
 
 impl NodeStatus {
@@ -301,6 +313,11 @@ impl ClusterStatus {
     pub fn stuck(&self) -> Option<&Alarm> {
         let local = self.nodes.iter().find(|node| node.local)?;
         local.alarms.iter().find(|alarm| alarm.kind == AlarmKind::MembershipStuck)
+    }
+
+    /// False while the node has not joined. Its list of services is then empty, whatever is configured.
+    pub fn knows_services(&self) -> bool {
+        self.conf.is_some() || !self.services.is_empty()
     }
 
     /// The node with this name.

@@ -17,6 +17,11 @@ pub(super) fn released(cause: &Sentence) -> Sentence {
     Sentence { id, args: cause.args.iter().map(|(name, value)| (name.clone(), part(value))).collect() }
 }
 
+/// The part of the key of a risk that stands for its cause.
+pub fn risk_digest(cause: &Sentence) -> String {
+    format!("{:.8}", crate::conf::digest(&released(cause).text()).0)
+}
+
 #[cfg(test)]
 mod tests {
     use crate::sentence;
@@ -35,6 +40,7 @@ mod tests {
         );
         let released = "n2 has changes to the files of web that n1 lacks: /etc/a";
         assert_eq!(key(present.clone().into()), key(released.into()));
+        assert_eq!(format!("files-{}", super::risk_digest(&present)), key(released.into()));
         let nested = sentence!("{failure}: {cause}", failure = "x", cause = present);
         assert_eq!(key(nested.into()), key(format!("x: {released}").into()));
     }

@@ -6,13 +6,13 @@ use management::health::telling_line;
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::Text;
-use model::status::{Command, FenceConfirmationKind, NodeStatus};
+use model::status::{ClusterStatus, Command, FenceConfirmationKind, NodeStatus};
 use serde::{Deserialize, Serialize};
 
 use super::Step;
 use super::checks::{fingerprint, target};
 use crate::runner::claims::is_at_rest;
-use crate::runner::cluster::{View, unsolved};
+use crate::runner::cluster::{View, is_changing, is_moving, unsolved};
 use crate::runner::context::{Context, LOOK_EVERY};
 use crate::runner::failure::{Failure, Result};
 use crate::runner::task::{NoteKey, RequestState};
@@ -271,7 +271,8 @@ pub(super) async fn come_back(ctx: &Context<'_>) -> Result<Text> {
     }
     if joins {
         ctx.cluster.refresh();
-        ctx.until(JOIN_WAIT, &|view| view.is_member(name)).await?;
+        let has_move = |status: &ClusterStatus| status.services.iter().any(|it| is_moving(it) || is_changing(it));
+        ctx.until(JOIN_WAIT, &|view| view.is_member(name) && !view.live().is_some_and(has_move)).await?;
     }
     Ok(sentence!("proven: the node rebooted within {seconds} s", seconds = (back_at - card.asked_at) / 1000).into())
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use engine::law;
-use engine::{ConfText, Event, ReplicatedState};
+use engine::{ConfText, Event, KnownFaults, ReplicatedState};
 use model::ids::{NodeId, NodeName, ServiceName, Time};
 use model::placement::why::{Assumption, NodeEligibility, Prediction};
 use model::rhel6_text::ServiceState;
@@ -299,4 +299,35 @@ fn one_of_two_nodes_is_predicted_quorate_with_quorum_device() {
     assert!(stops(&of(""), 2, 2), "one of two votes is not enough");
     assert!(!stops(&of("<qdevice host=\"witness\"/>"), 3, 3), "two of three votes are");
     assert!(stops(&of("<qdevice host=\"witness\"/>"), 2, 3), "the device has no vote now");
+}
+
+#[test]
+fn prediction_uses_the_faults_that_the_checks_have_found() {
+    let conf = sim::conf::from_text(include_str!("../../../scenarios/conf/five-nodes.conf"));
+    let mut sim = Sim::new(Params::calm(false), Rng::calm(), law::check, 5, &conf);
+    for id in 1..=5 {
+        sim.later(0, Task::Boot(NodeId(id)));
+    }
+    go_on(&mut sim);
+    let web = ServiceName::parse("web");
+    let owner = NodeName(format!("n{}", places(state(&sim, NodeId(1)))[&web].1.expect("an owner").0));
+    let after = |known: &KnownFaults| {
+        let engine = &sim.daemon(NodeId(1)).expect("n1 is up").engine;
+        let prediction = engine.predict_with(Time(sim.now), &Assumption::NodeLost { node: owner.clone() }, known);
+        let failures = prediction.steps.iter().filter(|step| step.kind == FactKind::ResourceFailed).count();
+        (prediction.changes.into_iter().find(|change| change.service == web).expect("a change").to, failures)
+    };
+    let failing = |nodes: &[NodeName]| KnownFaults {
+        starts: nodes.iter().map(|node| ((web.clone(), node.clone()), "a typo".into())).collect(),
+        ..KnownFaults::default()
+    };
+    let ((ServiceState::Started, Some(best)), 0) = after(&KnownFaults::default()) else { panic!("web stays down") };
+    let ((ServiceState::Started, Some(next)), 1) = after(&failing(std::slice::from_ref(&best))) else {
+        panic!("web is not started on another node")
+    };
+    assert_ne!(next, best);
+    let all = Vec::from_iter((1..=5).map(|id| NodeName(format!("n{id}"))));
+    assert_eq!(after(&failing(&all)), ((ServiceState::Stopped, None), 4));
+    let silent = KnownFaults { silent: [(owner.clone(), "power".to_owned())].into(), ..KnownFaults::default() };
+    assert_eq!(after(&silent).0.0, ServiceState::Recoverable);
 }

@@ -253,18 +253,7 @@ impl App {
     async fn read_conf(&self, cluster: ClusterId) -> Result<Option<StoredConf>, AppError> {
         for ricci in self.members(cluster).await? {
             let Ok(document) = ricci.call(calls::CONF, &()).await else { continue };
-            let stored = StoredConf {
-                version: document.version,
-                digest: document.digest,
-                text: document.text,
-                author: None,
-                message: sentence!("changed outside luci; read from {node}", node = ricci.node()).into(),
-                origin: ConfOrigin::Node,
-                at: clock::now_ms(),
-                accepted: true,
-            };
-            self.repo.store_conf(cluster, &stored).await?;
-            return Ok(Some(stored));
+            return Ok(Some(self.repo.store_found_conf(cluster, document, ricci.node()).await?));
         }
         Ok(None)
     }

@@ -2,7 +2,7 @@
 
 use model::conf::types::{FenceMethod, Node as ConfNode};
 use model::ids::{ConfDigest, NodeName};
-use model::status::FenceVerdict;
+use model::status::{FenceState, FenceVerdict};
 use procedures::Plan;
 use procedures::fence_tests::{Depth, FenceTest, fingerprint};
 
@@ -36,6 +36,8 @@ pub enum MethodTestStatus {
     /// The agent reported success, but the node did not reboot.
     Disproved,
     Failed,
+    /// The node was fenced and rebooted, but the device does not respond now.
+    Silent,
     Untried,
 }
 
@@ -53,6 +55,7 @@ impl MethodTestStatus {
             Self::Claimed => "reboot not confirmed",
             Self::Disproved => "disproved: the agent reported success but the node did not reboot",
             Self::Failed => "failed",
+            Self::Silent => "device not responding",
             Self::Untried => "untested",
         }
     }
@@ -66,6 +69,7 @@ impl MethodTestStatus {
             Self::Claimed => "claimed",
             Self::Disproved => "disproved",
             Self::Failed => "failed",
+            Self::Silent => "silent",
             Self::Untried => "untried",
         }
     }
@@ -159,6 +163,13 @@ impl App {
                     && self.is_method_changed(cluster, &digests, (&node.name, method), at).await?
                 {
                     standing = MethodTestStatus::Changed;
+                }
+                let mut answers = status.iter().flat_map(|it| &it.evidence).flat_map(|it| &it.fencing);
+                if standing.is_proven()
+                    && answers
+                        .any(|it| it.node == node.name && it.method == method.name && it.state == FenceState::Silent)
+                {
+                    standing = MethodTestStatus::Silent;
                 }
                 let by = proof.and_then(|proof| proof.by.as_ref()).map(ToString::to_string);
                 standings.push(MethodStanding {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use management::health::checks::{Check, Finding, Severity};
+use management::health::checks::{Check, Finding, Severity, of_members};
 
 use crate::app::{App, AppError, Principal};
 use crate::clock;
@@ -41,6 +41,17 @@ pub struct Checks {
     pub schedule: Option<Schedule>,
     /// Newest first, including resolved findings.
     pub findings: Vec<StoredFinding>,
+    /// What the members report at present.
+    pub of_members: Vec<StoredFinding>,
+    /// No member reports, so that no check has passed.
+    pub is_unobserved: bool,
+}
+
+impl StoredFinding {
+    /// Whether it is checked again until it ends. Fence devices have their own schedule.
+    pub(crate) fn awaits_repair(&self) -> bool {
+        self.ended_at.is_none() && self.finding.severity != Severity::Unknown && !self.finding.is_of_device()
+    }
 }
 
 impl Checks {
@@ -61,8 +72,8 @@ impl Checks {
 
     /// Findings of the last check, worst first.
     pub fn present(&self, check: Check) -> Vec<&StoredFinding> {
-        let mut present: Vec<&StoredFinding> =
-            self.findings.iter().filter(|one| one.ended_at.is_none() && one.finding.check == check).collect();
+        let own = self.findings.iter().filter(|one| one.ended_at.is_none() && one.finding.is_of_console());
+        let mut present = Vec::from_iter(own.chain(&self.of_members).filter(|one| one.finding.check == check));
         present.sort_by_key(|one| std::cmp::Reverse(one.finding.severity));
         present
     }
@@ -76,6 +87,7 @@ impl Checks {
             return State::Unknown;
         }
         match self.present(check).first().map(|one| one.finding.severity) {
+            None if self.is_unobserved => State::Unknown,
             None => State::Ok,
             Some(Severity::Unknown) => State::Unknown,
             Some(Severity::Warning) => State::Warning,
@@ -99,6 +111,10 @@ fn merge(before: Vec<StoredFinding>, found: Vec<Finding>, now: i64) -> Vec<Store
         match found.remove(&old.finding.key()) {
             Some(finding) => old.finding = finding,
             None if unknown.iter().any(|one| one.hides(&old.finding)) => {}
+            // The members report it, and it may last.
+            None if !old.finding.is_of_console() => {
+                old = StoredFinding { ended_at: Some(now), told: NotificationState::Nothing, ..old };
+            }
             None => old.ended_at = Some(now),
         }
         merged.push(old);
@@ -132,7 +148,19 @@ impl App {
     /// The check results of a cluster.
     pub async fn checks(&self, cluster: &Cluster) -> Result<Checks, AppError> {
         let schedule = self.repo.check_schedule(cluster.id).await?;
-        Ok(Checks { schedule, findings: self.repo.check_findings(cluster.id).await? })
+        let snapshot = self.watchers.snapshot_or_unknown(cluster);
+        let present = |(finding, since)| StoredFinding {
+            finding,
+            since_at: clock::ms(since),
+            ended_at: None,
+            told: NotificationState::Nothing,
+        };
+        Ok(Checks {
+            schedule,
+            findings: self.repo.check_findings(cluster.id).await?,
+            of_members: snapshot.live().into_iter().flat_map(of_members).map(present).collect(),
+            is_unobserved: snapshot.live().is_none(),
+        })
     }
 
     /// Checks a cluster now.
@@ -194,6 +222,18 @@ impl App {
             return Ok(());
         }
         self.store_findings(cluster, before, found, None).await
+    }
+
+    /// Ends the findings that a repeated check no longer has. It adds none, so that a value near its limit cannot cause
+    /// a message every minute.
+    pub(crate) async fn end_recheck(&self, cluster: &Cluster, found: Vec<Finding>) -> Result<(), AppError> {
+        let lasts = |old: &Finding| found.iter().any(|new| new.key() == old.key() || new.hides(old));
+        let mut ended = self.repo.check_findings(cluster.id).await?;
+        ended.retain(|one| one.awaits_repair() && !lasts(&one.finding));
+        if ended.is_empty() {
+            return Ok(());
+        }
+        self.store_findings(cluster, ended, Vec::new(), None).await
     }
 
     async fn store_findings(
@@ -264,6 +304,7 @@ mod tests {
         let checked = |found: Vec<Finding>| Checks {
             schedule: Some(Schedule { due_at: i64::MAX, ended_at: Some(0) }),
             findings: merge(Vec::new(), found, 0),
+            ..Checks::default()
         };
         let gap = finding(Check::Disk, "n1", Severity::Unknown);
         let device = Finding { subject: "power 0".into(), ..finding(Check::Fencing, "n2", Severity::Error) };
@@ -277,7 +318,7 @@ mod tests {
     #[test]
     fn outdated_check_result_is_unknown() {
         let at = |ended_at| Some(Schedule { due_at: i64::MAX, ended_at });
-        let mut checks = Checks { schedule: at(Some(OLD_MS)), findings: Vec::new() };
+        let mut checks = Checks { schedule: at(Some(OLD_MS)), ..Checks::default() };
         assert_eq!((checks.state(Check::Disk, OLD_MS), checks.problems(Check::Disk, OLD_MS)), (State::Ok, Some(0)));
         assert_eq!(checks.state(Check::Disk, 3 * OLD_MS), State::Unknown);
         checks.findings = merge(Vec::new(), vec![finding(Check::Disk, "n1", Severity::Unknown)], 1);

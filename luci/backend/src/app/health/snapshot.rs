@@ -64,7 +64,8 @@ impl App {
             Some(conf) => self.unproven_methods(cluster, conf).await?,
             None => Vec::new(),
         };
-        let findings = self.repo.check_findings(cluster.id).await?.into_iter().filter(|one| one.ended_at.is_none());
+        let findings = self.repo.check_findings(cluster.id).await?.into_iter();
+        let findings = findings.filter(|one| one.ended_at.is_none() && one.finding.is_of_console());
         let channels = self.repo.channels().await?.into_iter().filter(|channel| channel.covers(cluster.id));
         let incidents = self.recent_incidents(cluster).await?;
         let records = Records {
@@ -108,7 +109,8 @@ impl App {
                     failed_at = Some(tested_at);
                 }
             }
-            if failed_at.is_some() || !standing.is_proven() {
+            // A silent device has its own problem.
+            if failed_at.is_some() || !matches!(standing, MethodTestStatus::Proven | MethodTestStatus::Silent) {
                 unproven.push(UnprovenMethod { node, method, failed_at: failed_at.map(clock::time) });
             }
         }

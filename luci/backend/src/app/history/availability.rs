@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use crate::app::{App, AppError};
-use crate::availability::{AvailabilityInput, AvailabilityRecord, Month, changes};
+use crate::availability::{AvailabilityInput, AvailabilityRecord, Month, changes, changes_while_stopped};
 use crate::clock;
 use crate::repo::clusters::Cluster;
 use crate::repo::history::availability::{Changes, DOWNTIMES_MAX, TrackedPeriod};
 use crate::repo::history::events::Event;
+use crate::watcher::StreamState;
 
 /// Without a new downtime, the figures of the overview are computed again after this time.
 const MONTH_MS: i64 = 20_000;
@@ -18,10 +19,18 @@ impl App {
         let Some(snapshot) = self.watchers.snapshot(cluster.id) else { return Ok(()) };
         let Some(at) = snapshot.status_at else { return Ok(()) };
         let followed = self.repo.followed(cluster.id).await?;
-        let Some(status) = snapshot.live() else {
+        let status = snapshot.live().filter(|status| status.knows_services());
+        if status.is_none() && !matches!(snapshot.link, StreamState::Lost { .. }) {
+            let now = clock::now_ms();
+            let stored = self.repo.downtimes(cluster.id, now).await?;
+            let changes = changes_while_stopped(now, &self.recent_incidents(cluster).await?, &followed, &stored);
+            return self.store_downtimes(cluster, &changes).await;
+        }
+        let Some(status) = status else {
             // From here on the state is unknown.
             let cluster_row = followed.into_iter().find(|one| one.service.is_empty());
-            if let Some(row) = cluster_row.filter(|row| row.until_at < Some(at)) {
+            let was_known = snapshot.status.as_ref().is_some_and(|status| status.knows_services());
+            if let Some(row) = cluster_row.filter(|row| was_known && row.until_at < Some(at)) {
                 let changes =
                     Changes { followed: vec![TrackedPeriod { until_at: Some(at), ..row }], ..Changes::default() };
                 self.repo.change_downtimes(cluster.id, &changes).await?;
@@ -36,9 +45,12 @@ impl App {
         }
         let known = AvailabilityInput { status, at, events, incidents: &incidents };
         let stored = self.repo.downtimes(cluster.id, since).await?;
-        let changes = changes(known, &followed, &stored);
+        self.store_downtimes(cluster, &changes(known, &followed, &stored)).await
+    }
+
+    async fn store_downtimes(&self, cluster: &Cluster, changes: &Changes) -> Result<(), AppError> {
         if !changes.is_empty() {
-            self.repo.change_downtimes(cluster.id, &changes).await?;
+            self.repo.change_downtimes(cluster.id, changes).await?;
         }
         if !changes.put.is_empty() {
             self.repo.trim_downtimes(cluster.id, DOWNTIMES_MAX).await?;
@@ -69,7 +81,8 @@ impl App {
     pub async fn availability(&self, cluster: &Cluster, since: i64) -> Result<AvailabilityRecord, AppError> {
         let followed = self.repo.followed(cluster.id).await?;
         let confirmed = followed.iter().find(|one| one.service.is_empty()).and_then(|one| one.until_at);
-        let snapshot = self.watchers.snapshot(cluster.id);
+        let mut snapshot = self.watchers.snapshot(cluster.id);
+        snapshot.take_if(|snapshot| snapshot.status.as_ref().is_some_and(|status| !status.knows_services()));
         let is_live = snapshot.as_ref().is_some_and(|snapshot| snapshot.live().is_some());
         let last = if is_live { Some(clock::now_ms()) } else { snapshot.and_then(|snapshot| snapshot.status_at) };
         let known_until = last.max(confirmed).unwrap_or_default();

@@ -17,6 +17,7 @@ use crate::repo::history::notifications::{
     Channel, Mail, NewNotice, NoticeKind, PlannedWork, Security, Severity, Target, Webhook,
 };
 use crate::tls::{self, TlsError};
+use crate::watcher::StreamState;
 
 /// An incident that ends within this time triggers one message instead of two.
 pub(crate) const HOLD_MS: i64 = 20_000;
@@ -202,7 +203,7 @@ impl App {
     /// Retries a message whose delivery was abandoned.
     pub async fn resend_notice(&self, who: &Principal, id: NoticeId) -> Result<(), AppError> {
         if !self.repo.resend_notice(id).await? {
-            return Err(AppError::Conflict("this message was already sent, or is being sent".into()));
+            return Err(AppError::Conflict("this message was already sent, is being sent, or is outdated".into()));
         }
         self.audit(who, None, "resend-notification", &id.to_string(), "", "requested").await?;
         self.outbox.notify_one();
@@ -238,7 +239,9 @@ impl App {
         let mut channels = self.repo.channels().await?;
         channels.retain(|channel| channel.covers(cluster.id));
         let snapshot = self.watchers.snapshot_or_unknown(cluster);
-        let (false, Some(status)) = (channels.is_empty(), snapshot.live()) else { return Ok(None) };
+        // Without any response, nothing shows whether an incident lasts.
+        let status = snapshot.status.as_deref().filter(|_| !matches!(snapshot.link, StreamState::Lost { .. }));
+        let Some(status) = status.filter(|_| !channels.is_empty()) else { return Ok(None) };
         let now = clock::now_ms();
         let mut incidents = self.recent_incidents(cluster).await?;
         incidents.retain(|incident| incident.until.is_none_or(|until| now - until < NEWS_MS));

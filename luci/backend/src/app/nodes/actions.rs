@@ -134,6 +134,9 @@ impl App {
             }
         };
         let result = accepted_in_time(name, work).await;
+        if order == NodeOrder::Reboot && result.is_ok() {
+            self.watchers.note_reboot(cluster.id, &node);
+        }
         self.watchers.nudge(cluster.id);
         if let Err(error) = &result {
             self.audit(

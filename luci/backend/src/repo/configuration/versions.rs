@@ -1,8 +1,13 @@
 //! Every version of a cluster's configuration that luci has seen or created.
 
-use model::ids::{ConfDigest, ConfVersion};
+use management::wire::api::ConfDocument;
+use model::conf::load_view;
+use model::conf::services::data_id;
+use model::ids::{ConfDigest, ConfVersion, NodeName};
+use model::sentence;
 use model::sentence::Text;
 
+use crate::clock;
 use crate::ids::ClusterId;
 use crate::repo::{Repo, Result, sentences};
 
@@ -12,7 +17,7 @@ pub struct StoredConf {
     pub version: ConfVersion,
     pub digest: ConfDigest,
     pub text: String,
-    /// The account that created the version; `None` if it was created on a node.
+    /// The account that created the version, or rgmanager; `None` if somebody created it on a node.
     pub author: Option<String>,
     pub message: Text,
     pub origin: ConfOrigin,
@@ -31,6 +36,13 @@ pub struct ConfEntry {
     pub origin: ConfOrigin,
     pub at: i64,
     pub accepted: bool,
+}
+
+impl ConfEntry {
+    /// Whether rgmanager has only recorded the data of a database in it, which nobody should undo.
+    pub fn is_bookkeeping(&self) -> bool {
+        self.origin == ConfOrigin::Node && self.author.is_some()
+    }
 }
 
 impl From<&StoredConf> for ConfEntry {
@@ -81,6 +93,35 @@ fn number(version: ConfVersion) -> i64 {
 }
 
 impl Repo {
+    /// Stores a version that luci has not created, but read from a node.
+    pub async fn store_found_conf(
+        &self,
+        cluster: ClusterId,
+        document: ConfDocument,
+        node: &NodeName,
+    ) -> Result<StoredConf> {
+        let ConfDocument { version, digest, text, .. } = document;
+        let before = self.newest_conf(cluster).await?.filter(|_| text.contains(data_id::DATA_ID));
+        let views = before.and_then(|before| load_view(&before.text).zip(load_view(&text)));
+        let (author, message) = match views.is_some_and(|(before, after)| data_id::is_only_change(&before, &after)) {
+            true => (Some("rgmanager".to_owned()), sentence!("the cluster recorded the identity of a new database")),
+            false => (None, sentence!("changed outside luci; read from {node}", node)),
+        };
+        let at = clock::now_ms();
+        let conf = StoredConf {
+            version,
+            digest,
+            text,
+            author,
+            message: message.into(),
+            origin: ConfOrigin::Node,
+            at,
+            accepted: true,
+        };
+        self.store_conf(cluster, &conf).await?;
+        Ok(conf)
+    }
+
     /// The latest versions, newest first, without their texts, which can be a megabyte each.
     pub async fn confs(&self, cluster: ClusterId) -> Result<Vec<ConfEntry>> {
         self.latest_confs(cluster, 1000).await

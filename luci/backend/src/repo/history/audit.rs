@@ -69,6 +69,7 @@ pub struct NewAudit<'a> {
 #[derive(Debug, Clone, Default)]
 pub struct AuditFilter {
     pub cluster: Option<String>,
+    /// Also finds what the user did with a token.
     pub user: Option<String>,
     /// Only entries with a smaller id.
     pub before: Option<i64>,
@@ -116,7 +117,8 @@ impl Repo {
         let sql = format!(
             "SELECT * FROM audit
              WHERE ($1 IS NULL OR cluster = $1) AND ($2 IS NULL OR id < $2)
-               AND ($3 IS NULL OR lower(user_name) = lower($3))
+               AND ($3 IS NULL OR lower(user_name) = lower($3)
+                    OR lower(substr(user_name, 1, length($3) + 8)) = lower($3) || ' (token ')
                AND ($4 OR cluster IN ({places}))
              ORDER BY id DESC LIMIT $5"
         );
@@ -148,6 +150,27 @@ mod tests {
             let entries = repo.audit(&AuditFilter::default(), limit).await.expect("entries");
             assert!(entries.iter().map(|entry| entry.id).eq(((stored - limit).max(0) + 1..=stored).rev()), "{limit}");
         }
+    }
+
+    #[tokio::test]
+    async fn filter_by_user_includes_the_tokens_of_that_user() {
+        let folder = tempfile::tempdir().expect("folder");
+        let repo = Repo::open(&folder.path().join("luci.db")).await.expect("database");
+        for user in ["anna", "Anna (token ci)", "annabel", "bob (token anna)"] {
+            let entry = NewAudit {
+                user,
+                address: "",
+                cluster: None,
+                action: "",
+                object: "",
+                detail: "".into(),
+                result: "".into(),
+            };
+            repo.add_audit(entry).await.expect("written");
+        }
+        let filter = AuditFilter { user: Some("anna".into()), ..AuditFilter::default() };
+        let entries = repo.audit(&filter, 9).await.expect("entries");
+        assert_eq!(Vec::from_iter(entries.iter().map(|it| it.user_name.as_str())), ["Anna (token ci)", "anna"]);
     }
 
     #[test]

@@ -5,6 +5,8 @@
 pub const CLIENTS_UNSERVED: &str = "clients-unserved";
 pub const CLIENTS_SERVED: &str = "clients-served";
 pub const CLIENTS_UNCHECKED: &str = "clients-unchecked";
+/// luci creates this one if the status shows an outage that no event has begun.
+pub const SERVICE_DOWN: &str = "service-down";
 
 /// Kinds that belong together.
 #[derive(Debug, Clone, Copy)]
@@ -15,8 +17,16 @@ pub struct Kinds {
 }
 
 pub const MEMBERSHIP: Kinds = Kinds {
-    of_outages: &["quorum-lost", "quorum-regained", "node-joined", "node-left", "node-lost", "node-forgiven"],
-    others: &["cluster-formed", "coordinator-changed", "node-standby"],
+    of_outages: &[
+        "cluster-formed",
+        "quorum-lost",
+        "quorum-regained",
+        "node-joined",
+        "node-left",
+        "node-lost",
+        "node-forgiven",
+    ],
+    others: &["coordinator-changed", "node-standby"],
 };
 
 pub const FENCING: Kinds = Kinds {
@@ -34,6 +44,7 @@ pub const SERVICES: Kinds = Kinds {
         "service-failed",
         "service-disabled",
         "resource-failed",
+        SERVICE_DOWN,
         CLIENTS_UNSERVED,
         CLIENTS_SERVED,
         CLIENTS_UNCHECKED,

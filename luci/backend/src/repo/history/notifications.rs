@@ -194,6 +194,8 @@ pub struct Notice {
     pub topics: String,
     /// Another luci had sent the same news to all recipients.
     pub sent_by_other: bool,
+    /// It was dropped, because what it reports had ended before it could be delivered.
+    pub is_outdated: bool,
 }
 
 /// A period in which a cluster's notifications are suppressed.
@@ -337,22 +339,32 @@ impl Repo {
             .await?)
     }
 
-    /// The next pending message for each channel.
-    pub async fn next_notices(&self) -> Result<Vec<Notice>> {
-        Ok(self
-            .query_as(
-                "SELECT * FROM notices AS one WHERE next_at IS NOT NULL AND NOT EXISTS
-                 (SELECT 1 FROM notices WHERE channel_id = one.channel_id AND next_at IS NOT NULL
-                  AND (next_at, id) < (one.next_at, one.id)) ORDER BY next_at, id",
-            )
-            .fetch_all(&self.pool)
-            .await?)
+    /// For each channel with pending messages, when the first of them is due.
+    pub async fn due_channels(&self) -> Result<Vec<(ChannelId, i64)>> {
+        let sql = "SELECT channel_id, MIN(next_at) FROM notices WHERE next_at IS NOT NULL GROUP BY channel_id
+                   ORDER BY channel_id";
+        Ok(self.query_as(sql).fetch_all(&self.pool).await?)
+    }
+
+    /// Oldest first.
+    pub async fn pending_notices(&self, channel: ChannelId) -> Result<Vec<Notice>> {
+        let sql = "SELECT * FROM notices WHERE channel_id = $1 AND next_at IS NOT NULL ORDER BY id";
+        Ok(self.query_as(sql).bind(channel).fetch_all(&self.pool).await?)
+    }
+
+    pub async fn set_outdated(&self, notice: NoticeId) -> Result<()> {
+        let sql = "UPDATE notices SET is_outdated = TRUE, next_at = NULL WHERE id = $1";
+        self.query(sql).bind(notice).execute(&self.pool).await?;
+        Ok(())
     }
 
     /// Requeues an abandoned message; false if it was not abandoned.
     pub async fn resend_notice(&self, notice: NoticeId) -> Result<bool> {
         let done = self
-            .query("UPDATE notices SET next_at = $2, tries = 0 WHERE id = $1 AND next_at IS NULL AND sent_at IS NULL")
+            .query(
+                "UPDATE notices SET next_at = $2, tries = 0
+                 WHERE id = $1 AND next_at IS NULL AND sent_at IS NULL AND NOT is_outdated",
+            )
             .bind(notice)
             .bind(clock::now_ms())
             .execute(&self.pool)

@@ -1,7 +1,8 @@
 //! Queries the fence devices of a cluster without switching them: several times an hour, one session at a time, never
 //! while a node is being fenced, and rarely after a failure that may be a refused login, which can lock the account.
 //!
-//! A device that a member watches is queried only for an administrator, who has requested a check or changed it.
+//! The members watch the devices that switch power, and report their faults. Such a device is queried only for an
+//! administrator who has requested a check, because a different result makes the member repeat its own query at once.
 
 use management::health::checks::{DeviceAnswer, DeviceQuery, evaluate_devices};
 use management::health::telling_line;
@@ -9,7 +10,6 @@ use management::wire::api::{FenceTest, FenceTestAction};
 use model::agents::metadata::AgentClass;
 use model::conf::types::{Conf, FenceInstance};
 use model::sentence;
-use model::status::{FenceEvidence, FenceState};
 use procedures::fence_tests::rung_verdict;
 
 use crate::app::{App, AppError};
@@ -31,15 +31,6 @@ fn mentions(answer: &DeviceAnswer, words: &[&str]) -> bool {
     matches!(answer, DeviceAnswer::Failed { said, .. } if words.iter().any(|word| said.to_lowercase().contains(word)))
 }
 
-/// The last result of the member that watches a method. It does not say which of several devices has failed.
-fn answer_of_member(evidence: &FenceEvidence, devices: usize) -> DeviceAnswer {
-    match (evidence.state, evidence.by.clone()) {
-        (FenceState::Answered, _) => DeviceAnswer::Status,
-        (FenceState::Silent, Some(by)) if devices == 1 => DeviceAnswer::Failed { by, said: String::new() },
-        _ => DeviceAnswer::NotAsked(evidence.check().text),
-    }
-}
-
 /// When the devices of a cluster are queried next, and which ones have failed.
 #[derive(Debug, Clone)]
 pub struct Devices {
@@ -51,7 +42,6 @@ pub struct Devices {
 struct FailedDevice {
     device: FenceInstance,
     answer: DeviceAnswer,
-    at: i64,
     retry_at: i64,
 }
 
@@ -76,7 +66,6 @@ impl Devices {
     /// Queries the devices that may be queried at this time, and stores the findings.
     pub async fn check(&mut self, app: &App, cluster: &Cluster, now: i64) -> Result<(), AppError> {
         self.due_at = now + EVERY_MS;
-        let is_changed = self.due_at(app, cluster).await? < now;
         let mut held = std::mem::take(&mut self.failed);
         held.retain(|failed| failed.retry_at > now);
         let Some(conf) = app.known_conf(cluster.id).await? else { return Ok(()) };
@@ -85,7 +74,7 @@ impl Devices {
         let mut nodes = app.repo.nodes_of(cluster.id).await?;
         nodes.retain(|node| conf.node(&node.name).is_some());
         let nodes: Vec<(&Node, bool)> = nodes.iter().map(|node| (node, responds(node))).collect();
-        let queries = self.query_all(app, cluster, (&conf, &nodes), (&held, is_changed)).await?;
+        let queries = self.query_all(app, cluster, (&conf, &nodes), (&held, false)).await?;
         app.end_device_check(cluster, evaluate_devices(&queries)).await
     }
 
@@ -112,8 +101,6 @@ impl Devices {
         (held, is_requested): (&[FailedDevice], bool),
     ) -> Result<Vec<DeviceQuery>, AppError> {
         let mut queries = Vec::new();
-        let snapshot = app.watchers.snapshot_or_unknown(cluster);
-        let answers = snapshot.live().and_then(|status| status.evidence.as_ref()).map_or(&[][..], |it| &it.fencing);
         // A single node has no peer to fence it.
         for (place, (node, _)) in nodes.iter().enumerate().filter(|_| nodes.len() > 1) {
             let (before, after) = nodes.split_at(place);
@@ -121,22 +108,20 @@ impl Devices {
             let methods = conf.node(&node.name).map(|node| node.methods.as_slice()).unwrap_or_default();
             // A node raises an alarm if its watchdog is not armed.
             for method in methods.iter().filter(|method| !method.is_watchdog()) {
-                let of_member = answers.iter().find(|it| it.node == node.name && it.method == method.name);
-                // A member that the device has failed learns of a repair from a query on its own node.
-                let waiting = of_member.filter(|it| it.state == FenceState::Silent).and_then(|it| it.by.as_ref());
-                let waiting = nodes.iter().find(|(node, responds)| *responds && Some(&node.name) == waiting);
-                let tester = waiting.map(|(node, _)| *node).or(tester);
                 let watched = method.power_devices();
                 for (number, device) in method.devices.iter().enumerate() {
-                    let is_watched = !is_requested && watched.iter().any(|it| it.device == device.device);
-                    let failed_at = held.iter().find(|it| it.device == *device).map(|it| clock::time(it.at));
-                    let answer = match of_member.filter(|it| is_watched && it.at >= failed_at) {
-                        Some(evidence) => self.note(device, answer_of_member(evidence, watched.len()), (0, 0)),
-                        None => self.answer(app, cluster, (tester, device), held).await?,
-                    };
-                    let node = node.name.clone();
-                    let place = format!("{} {number}", method.name);
-                    queries.push(DeviceQuery { node, place, device: device.device.clone(), answer });
+                    if !watched.iter().any(|it| it.device == device.device) {
+                        let answer = self.answer(app, cluster, (tester, device), held).await?;
+                        let place = format!("{} {number}", method.name);
+                        queries.push(DeviceQuery {
+                            node: node.name.clone(),
+                            place,
+                            device: device.device.clone(),
+                            answer,
+                        });
+                    } else if is_requested {
+                        self.answer(app, cluster, (tester, device), held).await?;
+                    }
                 }
             }
         }
@@ -154,23 +139,19 @@ impl Devices {
             |other: &&FailedDevice| other.device.device == device.device && mentions(&other.answer, &LOGIN);
         let known =
             held.iter().find(|failed| failed.device == *device).or_else(|| self.failed.iter().find(has_refused));
-        let (answer, times) = match (known, tester) {
-            (Some(known), _) => (known.answer.clone(), (known.at, known.retry_at)),
+        let (answer, retry_at) = match (known, tester) {
+            (Some(known), _) => (known.answer.clone(), known.retry_at),
             (None, None) => return Ok(DeviceAnswer::NotAsked(sentence!("no other node responds").into())),
             (None, Some(tester)) => {
                 let answer = query(app, cluster, tester, device).await?;
                 let pause_ms = if mentions(&answer, &UNREACHABLE) { 0 } else { AFTER_REFUSAL_MS };
-                (answer, (clock::now_ms(), clock::now_ms() + pause_ms))
+                (answer, clock::now_ms() + pause_ms)
             }
         };
-        Ok(self.note(device, answer, times))
-    }
-
-    fn note(&mut self, device: &FenceInstance, answer: DeviceAnswer, (at, retry_at): (i64, i64)) -> DeviceAnswer {
         if matches!(answer, DeviceAnswer::Failed { .. }) {
-            self.failed.push(FailedDevice { device: device.clone(), answer: answer.clone(), at, retry_at });
+            self.failed.push(FailedDevice { device: device.clone(), answer: answer.clone(), retry_at });
         }
-        answer
+        Ok(answer)
     }
 }
 

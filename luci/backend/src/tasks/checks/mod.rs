@@ -1,6 +1,6 @@
 //! Checks every cluster nightly and on request: queries all nodes and their fence devices, and evaluates the results
 //! with `management::health::checks`. The due time is stored, so an interrupted check is repeated. Started by `app`.
-//! Fence devices are also queried in between.
+//! Fence devices are also queried in between, and so is a cluster with findings, so that they end with their faults.
 
 pub mod devices;
 
@@ -12,7 +12,6 @@ use management::health::checks::{ClockOffset, Facts, NodeFacts, evaluate};
 use model::agents::metadata::AgentClass;
 use model::conf;
 use model::conf::finding::Finding;
-use model::conf::types::Conf;
 use tokio::task::{Id, JoinSet};
 use tokio::time::sleep;
 
@@ -20,6 +19,7 @@ use crate::app::{App, AppError};
 use crate::clock;
 use crate::ids::ClusterId;
 use crate::repo::clusters::Cluster;
+use crate::repo::health::checks::StoredFinding;
 use crate::repo::nodes::Node;
 use crate::ricci_client::RicciError;
 use devices::Devices;
@@ -28,6 +28,8 @@ use devices::Devices;
 const LOOK_EVERY: Duration = Duration::from_secs(600);
 /// A new cluster gets this time for its setup.
 const FIRST_CHECK_MS: i64 = 15 * 60 * 1000;
+/// How often a cluster with findings is checked for their end.
+const RECHECK_MS: i64 = 60_000;
 /// Retry delay after a database error.
 const RETRY: Duration = Duration::from_secs(60);
 
@@ -37,6 +39,8 @@ struct Checker {
     running: JoinSet<Devices>,
     busy: HashMap<Id, ClusterId>,
     idle: HashMap<ClusterId, Devices>,
+    /// When the last check of each cluster began.
+    begun: HashMap<ClusterId, i64>,
 }
 
 /// Runs until luci stops.
@@ -62,7 +66,7 @@ pub async fn run(app: App) {
 }
 
 /// Starts the checks that are due; returns when the next one is due.
-async fn begin(app: &App, Checker { running, busy, idle }: &mut Checker) -> Result<i64, AppError> {
+async fn begin(app: &App, Checker { running, busy, idle, begun }: &mut Checker) -> Result<i64, AppError> {
     let mut next_at = i64::MAX;
     let clusters = app.repo.clusters().await?;
     idle.retain(|id, _| clusters.iter().any(|cluster| cluster.id == *id));
@@ -80,18 +84,23 @@ async fn begin(app: &App, Checker { running, busy, idle }: &mut Checker) -> Resu
             }
         };
         let devices = idle.entry(cluster.id).or_insert_with(|| Devices::new(&cluster, now));
-        let first_at = due_at.min(devices.due_at(app, &cluster).await?);
+        let devices_at = devices.due_at(app, &cluster).await?;
+        let has_findings = app.checks(&cluster).await?.findings.iter().any(StoredFinding::awaits_repair);
+        let recheck_at = if has_findings { *begun.entry(cluster.id).or_insert(now) + RECHECK_MS } else { i64::MAX };
+        let first_at = due_at.min(devices_at).min(recheck_at);
         if first_at > now {
             next_at = next_at.min(first_at);
             continue;
         }
         let id = cluster.id;
+        begun.insert(id, now);
         let app = app.clone();
         let mut devices = devices.clone();
         let check = running.spawn(async move {
             let checked = match due_at <= now {
                 true => check(&app, &cluster, &mut devices).await,
-                false => devices.check(&app, &cluster, now).await,
+                false if devices_at <= now => devices.check(&app, &cluster, now).await,
+                false => recheck(&app, &cluster).await,
             };
             if let Err(error) = checked {
                 tracing::warn!(cluster = cluster.name, error = model::chain(&error), "cannot check the cluster");
@@ -105,19 +114,24 @@ async fn begin(app: &App, Checker { running, busy, idle }: &mut Checker) -> Resu
 }
 
 async fn check(app: &App, cluster: &Cluster, devices: &mut Devices) -> Result<(), AppError> {
-    let facts = collect(app, cluster, devices).await?;
+    let facts = collect(app, cluster, Some(devices)).await?;
     let findings = evaluate(&facts);
     tracing::info!(cluster = cluster.name, findings = findings.len(), "cluster checked");
     app.end_check(cluster, findings).await
 }
 
-async fn collect(app: &App, cluster: &Cluster, devices: &mut Devices) -> Result<Facts, AppError> {
+async fn recheck(app: &App, cluster: &Cluster) -> Result<(), AppError> {
+    let facts = collect(app, cluster, None).await?;
+    app.end_recheck(cluster, evaluate(&facts)).await
+}
+
+async fn collect(app: &App, cluster: &Cluster, devices: Option<&mut Devices>) -> Result<Facts, AppError> {
     let mut nodes = app.repo.nodes_of(cluster.id).await?;
     let conf = app.known_conf(cluster.id).await?;
     // A node that is still being added has nothing to check.
     nodes.retain(|node| conf.as_ref().is_none_or(|conf| conf.node(&node.name).is_some()));
     let listed = app.repo.agents(cluster.id, AgentClass::Resource).await?;
-    let asked = join_all(nodes.iter().map(|node| ask(app, node, conf.as_deref()))).await;
+    let asked = join_all(nodes.iter().map(|node| ask(app, node))).await;
     let nodes: Vec<(NodeFacts, &Node)> = asked
         .into_iter()
         .zip(&nodes)
@@ -127,8 +141,8 @@ async fn collect(app: &App, cluster: &Cluster, devices: &mut Devices) -> Result<
     let schedule = app.repo.check_schedule(cluster.id).await?;
     let is_nightly =
         schedule.is_some_and(|it| it.ended_at.is_some_and(|end| app.next_check(cluster, end) == it.due_at));
-    let devices = match &conf {
-        Some(conf) => devices.query_now(app, cluster, (conf, &testers), !is_nightly).await?,
+    let devices = match conf.as_ref().zip(devices) {
+        Some((conf, devices)) => devices.query_now(app, cluster, (conf, &testers), !is_nightly).await?,
         None => Vec::new(),
     };
     let now_ms = u64::try_from(clock::now_ms()).unwrap_or_default();
@@ -142,7 +156,7 @@ async fn collect(app: &App, cluster: &Cluster, devices: &mut Devices) -> Result<
 }
 
 /// Queries a node's report.
-async fn ask(app: &App, node: &Node, conf: Option<&Conf>) -> NodeFacts {
+async fn ask(app: &App, node: &Node) -> NodeFacts {
     let report = async { app.clients.paired(node)?.call(calls::NODE.short_timeout(), &()).await };
     // This opens the connection, so the next response time excludes connection setup.
     let report = report.await.map_err(|error: RicciError| error.to_string());
@@ -156,7 +170,6 @@ async fn ask(app: &App, node: &Node, conf: Option<&Conf>) -> NodeFacts {
         let here = asked.saturating_add(took_ms).saturating_add(on_the_way / 2);
         Ok((health, ClockOffset { ahead_ms: there.saturating_sub(here), within_ms: on_the_way / 2 }))
     };
-    let has_method = |conf: &Conf| conf.node(&node.name).is_some_and(|node| !node.methods.is_empty());
     NodeFacts {
         name: node.name.clone(),
         health: match &report {
@@ -165,15 +178,16 @@ async fn ask(app: &App, node: &Node, conf: Option<&Conf>) -> NodeFacts {
         },
         report,
         has_agents: false,
-        has_fence_method: conf.map(|conf| has_method(conf) || !conf.needs_fencing()),
     }
 }
 
-/// Agents that the configuration requires and that are missing or different on a node.
+/// Agents that differ between the nodes, and missing fence agents. The readiness checks find missing resource agents.
 async fn agent_differences(app: &App, cluster: &Cluster) -> Result<Vec<Finding>, AppError> {
     let Some(newest) = app.repo.newest_conf(cluster.id).await? else { return Ok(Vec::new()) };
     // A large configuration takes a second of CPU time.
     let loaded = tokio::task::spawn_blocking(move || conf::load(&newest.text)).await;
     let loaded = loaded.map_err(|error| AppError::Internal(error.to_string()))?;
-    app.agent_differences(cluster, &loaded).await
+    let mut found = app.agent_differences(cluster, &loaded).await?;
+    found.retain(|finding| finding.rule == "agent-differs" || finding.place.path.starts_with("/cluster/fencedevices"));
+    Ok(found)
 }

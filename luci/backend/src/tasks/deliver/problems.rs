@@ -92,8 +92,8 @@ fn follows_first_message(since: i64, incidents: &[Incident]) -> bool {
 fn is_part_of_incident(key: &str, now: i64, incidents: &[Incident]) -> bool {
     let kind = OF_INCIDENTS.into_iter().find(|kind| key.split('/').next() == Some(kind.key()));
     let is_recent = |incident: &Incident| incident.until.is_none_or(|until| now - until < HOLD_MS);
-    // A deleted service can be down without an incident.
-    kind.is_some_and(|kind| kind != ProblemKind::ServiceDown || incidents.iter().any(is_recent))
+    // A deleted service can be down without an incident, and a cluster can lack quorum since its start.
+    kind.is_some_and(|kind| kind == ProblemKind::NodeFailed || incidents.iter().any(is_recent))
 }
 
 /// Whether this is the key of a readiness check that its node has not repeated: the node is off or in standby, or the
@@ -252,6 +252,7 @@ impl ObservedProblems {
             problems.retain(|one| {
                 !OF_INCIDENTS.contains(&one.kind)
                     || (is_left_over(one) && !have_open_outages(&one.services, &incidents))
+                    || (one.kind == ProblemKind::NoQuorum && open_incidents(&incidents).next().is_none())
                     || follows_first_message(self.since[&one.key], &incidents)
             });
             over.retain(|one| !is_part_of_incident(&one.name, now, &incidents));

@@ -22,7 +22,6 @@ use model::rhel6_text::ServiceState;
 use model::status::ClusterStatus;
 use node::carrier::LinkInterfaces;
 use node::corosync::query;
-use node::fencing::silent_devices;
 use node::hazards;
 
 pub use self::files::{corosync_nodes, key_state};
@@ -119,7 +118,6 @@ pub(super) async fn examine(places: &NodePaths) -> (NodeFacts, Option<Conf>) {
         rgmanager_hangs: matches!(status, None | Some(Err(AskError::Late { .. }))),
         status: status.and_then(Result::ok).flatten(),
         refusal: node::start_refusal::read(&places.socket),
-        silent_devices: silent_devices::read(&places.socket),
         ..NodeFacts::default()
     };
     let name = facts.name();

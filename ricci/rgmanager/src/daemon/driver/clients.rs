@@ -1,9 +1,10 @@
 //! How the driver answers the clients of the control socket, and publishes the status.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use engine::Event;
+use engine::{Event, KnownFaults};
 use model::placement::why::{Assumption, Prediction};
 use model::status::Command;
 use model::survival::{Survival, SurvivalQuery};
@@ -137,11 +138,26 @@ impl Driver {
         });
     }
 
+    fn known_faults(&self, assumption: &Assumption) -> KnownFaults {
+        let status = self.clients.feed.status();
+        let starts = match assumption {
+            // The checks were made for the active configuration.
+            Assumption::Conf { .. } => BTreeMap::new(),
+            Assumption::NodeLost { .. }
+            | Assumption::ServiceFails { .. }
+            | Assumption::Request { command: Command::Fence { .. } | Command::AcknowledgeFence { .. } } => {
+                status.failing_starts(false)
+            }
+            Assumption::Request { .. } | Assumption::Rebalance => status.failing_starts(true),
+        };
+        KnownFaults { silent: self.evidence.ledger.silent_methods(), starts }
+    }
+
     pub(super) fn answer_forecast(&mut self, forecast: Forecast) {
         let now = self.clock.now();
         match forecast {
             Forecast::Prediction(assumption, reply) => {
-                let mut prediction = self.engine.predict(now, &assumption);
+                let mut prediction = self.engine.predict_with(now, &assumption, &self.known_faults(&assumption));
                 if let Assumption::Request { command: command @ Command::Relocate { .. } } = &assumption
                     && let refused @ Some(_) = self.refuse_move(command)
                 {
@@ -184,6 +200,7 @@ impl Driver {
         let mut status = self.engine.status(self.clock.now());
         for node in status.nodes.iter_mut().filter(|node| node.local) {
             node.watches = self.watched.sources();
+            node.interruption = self.evidence.interruption;
         }
         self.watched.follow(&status, &self.options.places.servers);
         self.alarms.complete(&mut status);

@@ -9,11 +9,11 @@ use engine::{FailoverPrediction, SilentMethods};
 use machine::{systemd, ticks};
 use management::health::diagnosis::facts::NodeFacts;
 use model::conf::types::Conf;
-use model::ids::{NodeName, ServiceName, Time};
+use model::ids::{BootId, NodeName, ServiceName, Time};
 use model::rhel6_text::ServiceState;
 use model::sentence::Text;
 use model::status::task_marks::TaskMark;
-use model::status::{CheckCode, ClusterStatus, FenceEvidence, Hazard, Phase, Prober};
+use model::status::{CheckCode, ClusterStatus, FenceEvidence, Hazard, NodeInterruption, Phase, Prober};
 use node::hazards;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::planned_moves::WaitingClient;
 use super::{BackgroundResult, Driver};
+use crate::membership::last_alive::{self, AliveRecord};
 use crate::membership::side_group::{self, GroupEvent, GroupSender};
 use crate::readiness::evidence::{EvidenceLedger, TrialReport};
 use crate::readiness::failed_runs;
@@ -98,7 +99,10 @@ pub(super) struct Evidence {
     /// The state has changed since the last prediction.
     pub(super) is_stale: bool,
     pub(super) held: Vec<WaitingClient>,
+    pub(super) interruption: Option<NodeInterruption>,
     served: LastServedTimes,
+    /// The services whose files had a fault without an alarm at the last look.
+    pending_files: BTreeSet<ServiceName>,
     /// The content of the file with the failed runs.
     saved_runs: watch::Sender<Vec<u8>>,
     conf: Option<Arc<Conf>>,
@@ -139,8 +143,18 @@ impl Driver {
         self.evidence.predict_after = Some(Instant::now());
         self.evidence.served = LastServedTimes::load(&self.options.paths.intents.with_file_name(last_served::FILE));
         self.keep_failed_runs();
+        self.keep_alive_record();
         let wrap = |event| BackgroundResult::Evidence(EvidenceEvent::Group(event));
         self.tasks.spawn(side_group::stay_in(GROUP, self.beside.clone(), wrap));
+    }
+
+    fn keep_alive_record(&mut self) {
+        let path = self.options.paths.intents.with_file_name(last_alive::FILE);
+        let boot = std::fs::read_to_string(&self.options.paths.boot_id).unwrap_or_default();
+        let times = (self.clock.now(), node::applications::compose::uptime());
+        let record = AliveRecord::load(&path, BootId(boot.trim().to_owned()), times);
+        self.evidence.interruption = record.interruption;
+        self.tasks.spawn(record.keep(path, self.clients.feed.clone()));
     }
 
     /// Loads them, and saves each change.
@@ -209,6 +223,9 @@ impl Driver {
             self.evidence.group.send(&Message::Unheard(unheard));
         }
         self.share_fence_answers();
+        let pending = self.files.watch.pending_services();
+        let before = std::mem::replace(&mut self.evidence.pending_files, pending.clone());
+        before.symmetric_difference(&pending).for_each(|service| self.evidence.ledger.try_again(service));
         let period = if self.evidence.ledger.is_waiting() { REFRESH_WAITING } else { REFRESH };
         let of_trials = self.evidence.has_new_trials.then(|| self.clients.gathering * GATHERING_OF_TRIALS);
         let period = of_trials.unwrap_or(period).min(period);
@@ -355,6 +372,8 @@ impl Driver {
                 outcome.add(failed_run.map(|text| TrialCheck::new(CheckCode::LastStart, text)));
                 let skipped = watch.not_checked(&name).into_iter().filter(|_| !is_owner);
                 outcome.add(skipped.map(|text| TrialCheck::skipped(CheckCode::Files, text)));
+                let pending = watch.pending_fault(&name).filter(|_| !is_owner);
+                outcome.add(pending.map(|text| TrialCheck::skipped(CheckCode::FilesPending, text)));
                 TrialReport { at, version, is_owner, outcome, served }
             });
             let news = match report {

@@ -13,13 +13,12 @@ use model::ids::{NodeId, Time};
 use model::sentence;
 use model::sentence::Sentence;
 use model::status::{Alarm, AlarmKind, FenceEvidence, FenceState, FenceVerdict, Prober};
-use node::fencing::silent_devices::{self, SilentDevice};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::evidence::Message;
 use super::{BackgroundResult, Driver};
-use crate::alarms::{AlarmReport, AlarmSource};
+use crate::alarms::AlarmSource;
 use crate::fast_detection::Power;
 use crate::fencing::attempt_note::FenceNote;
 use crate::fencing::presence::AFTER_OFF;
@@ -49,8 +48,6 @@ pub(super) struct FenceChecks {
     /// The configuration that was last compared with the management board, and when.
     board: Option<(Arc<Conf>, Instant)>,
     note: Option<FenceNote>,
-    /// As last saved for the diagnosis.
-    silent: Option<Vec<SilentDevice>>,
 }
 
 /// A method of a member that this node would fence first.
@@ -168,7 +165,7 @@ impl Driver {
             methods.filter(|(node, method)| !method.power_devices().is_empty() && is_believed(*node, *method));
         let methods = methods.collect();
         self.fence_checks.watch(methods);
-        self.save_silent_devices();
+        self.report_false_switches();
         self.report_note();
         self.report_sbd();
         self.check_board(&conf, now);
@@ -188,7 +185,7 @@ impl Driver {
 
     pub(super) fn take_power(&mut self, node: NodeId, method: &FenceMethod, power: Power, took: Duration) {
         self.fence_checks.take_power(node, method, power, (self.clock.now(), took));
-        self.save_silent_devices();
+        self.report_false_switches();
         if self.is_undisturbed() {
             self.share_fence_answers();
         }
@@ -206,23 +203,6 @@ impl Driver {
             took_ms: result.map(|(.., took)| clock::millis(took)),
         };
         self.fence_checks.watched.iter().map(evidence).collect()
-    }
-
-    fn save_silent_devices(&mut self) {
-        let silent = self.fence_checks.watched.iter().filter(|watched| watched.is_silent);
-        let silent = Vec::from_iter(
-            silent.map(|it| SilentDevice { node: self.name_of(it.node), device: it.method.device_list() }),
-        );
-        if self.fence_checks.silent.replace(silent.clone()).as_ref() == Some(&silent) {
-            return;
-        }
-        self.report_false_switches();
-        let socket = self.options.socket.clone();
-        self.tasks.spawn(async move {
-            if let Err(error) = machine::atomic_files::off_loop(move || silent_devices::write(&socket, &silent)).await {
-                tracing::debug!("{}", model::chain(&error));
-            }
-        });
     }
 
     /// Up to 0.4.0, agents took a switch with the value 0 for on. A device may have worked only because of that.
@@ -246,10 +226,7 @@ impl Driver {
             .with_command(sentence!("Then run:"), format!("fence_node -S -v {node}"));
             (!switches.is_empty()).then(|| Alarm::new(AlarmKind::Other, cause, remedy, self.clock.now()))
         });
-        if self
-            .alarms
-            .take(AlarmReport::Found(AlarmSource::FenceSwitches, alarms.collect()), &self.clients.feed.status())
-        {
+        if self.alarms.set(AlarmSource::FenceSwitches, alarms.collect()) {
             self.status_changes();
         }
     }

@@ -460,6 +460,10 @@ impl Driver {
         };
         drop(keepalive);
         self.record_clean_leave(node, &reason);
+        if matches!(reason, DaemonExit::Done(ExitReason::Left)) {
+            let path = self.options.paths.intents.with_file_name(crate::membership::last_alive::FILE);
+            drop(tokio::task::spawn_blocking(move || std::fs::remove_file(path)));
+        }
         let is_of_rm = self.conf.model.as_ref().is_some_and(|conf| conf.rm.watchdog.is_some());
         if !self.shutdown.starving && (leaves_nothing_running(&reason) || !is_of_rm) {
             self.watchdog.disarm();

@@ -142,6 +142,10 @@ impl Step<'_> {
             if path.ends_with('/') && !here.contains_key(path.as_str()) {
                 continue;
             }
+            // The synchronization brings it, or has its own alarm.
+            if self.trial.service.files.covers(path) && !here.contains_key(path.as_str()) {
+                continue;
+            }
             let lacks = |right| rights.contains(right) && here.get(path.as_str()).is_none_or(|it| !it.contains(right));
             let text = match ['r', 'p', 'w', 's', 'x', 'f', 'v'].into_iter().find(|right| lacks(*right)) {
                 None => continue,

@@ -1,21 +1,23 @@
-//! Detects latent faults of a cluster: fence devices, passwords, versions, clocks, disk space, certificates and links.
+//! Detects the latent faults that no member looks for: passwords, versions, clocks, disk space, certificates, and the
+//! fence devices that do not switch power.
 //!
 //! Pure: luci collects the facts from all nodes, every night and on request, and stores the findings. A check that
-//! cannot run also produces a finding.
+//! cannot run also produces a finding. `members` shows what the members have found in the same table.
 
+mod members;
 mod versions;
-
-use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::wire::api::{FileSystem, NodeHealth, NodeLink, NodeReport};
+use crate::wire::api::{FileSystem, NodeHealth, NodeReport};
 use model::conf::finding;
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::{Sentence, Text, Value};
 
+pub(super) use self::members::cannot_write;
+pub use self::members::of_members;
 pub use crate::wire::api::CLOCK_APART_MS;
 pub use crate::wire::severity::Severity;
 
@@ -92,6 +94,11 @@ impl Finding {
         self.check == Check::Fencing && !self.subject.is_empty()
     }
 
+    /// Release 0.6.0 also stored faults that the members report.
+    pub fn is_of_console(&self) -> bool {
+        self.is_of_device() || !matches!(self.check, Check::Fencing | Check::Links)
+    }
+
     /// Whether this finding means that `other` could not be checked and may still exist.
     pub fn hides(&self, other: &Self) -> bool {
         self.severity == Severity::Unknown
@@ -118,8 +125,6 @@ pub struct NodeFacts {
     pub health: Result<(NodeHealth, ClockOffset), String>,
     /// Whether luci has the list of its agents.
     pub has_agents: bool,
-    /// Also true if no service needs one. `None` if luci does not know the configuration.
-    pub has_fence_method: Option<bool>,
 }
 
 /// What a fence device reported.
@@ -159,13 +164,12 @@ pub struct Facts {
 
 /// Returns all problems and unknown results, by check and node.
 pub fn evaluate(facts: &Facts) -> Vec<Finding> {
-    let mut findings = check_fencing(facts);
+    let mut findings = evaluate_devices(&facts.devices);
     findings.extend(check_secrets(facts));
     findings.extend(check_versions(facts));
     findings.extend(check_clocks(facts));
     findings.extend(facts.nodes.iter().flat_map(check_disks));
     findings.extend(check_certificates(facts));
-    findings.extend(check_links(facts));
     findings
 }
 
@@ -190,29 +194,6 @@ fn unknown(check: Check, node: &NodeName, why: &str) -> Finding {
         sentence!("{node} could not be checked: {why}", node, why),
         sentence!("Start or update ricci on {node}, then check again.", node),
     )
-}
-
-fn check_fencing(facts: &Facts) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    // A single node has no peer to fence it or take over its services.
-    for NodeFacts { name: node, has_fence_method, .. } in facts.nodes.iter().filter(|_| facts.nodes.len() > 1) {
-        let tell = about(Check::Fencing, node, "");
-        match has_fence_method {
-            Some(true) => {}
-            Some(false) => findings.push(tell(
-                Severity::Error,
-                sentence!("{node} has no fence method: if it fails, its services stay down", node),
-                sentence!("Add a fence method on the page of {node}.", node),
-            )),
-            None => findings.push(tell(
-                Severity::Unknown,
-                sentence!("The fence methods of {node} are unknown: luci has no configuration of this cluster", node),
-                sentence!("Start ricci on the nodes, then check again."),
-            )),
-        }
-    }
-    findings.extend(evaluate_devices(&facts.devices));
-    findings
 }
 
 /// The findings about fence devices alone, which are queried more often than the rest.
@@ -352,8 +333,9 @@ fn check_disks(NodeFacts { name: node, health, .. }: &NodeFacts) -> Vec<Finding>
 fn check_disk(node: &NodeName, disk: &FileSystem) -> Option<Finding> {
     let paths = disk.paths.join(", ");
     let tell = about(Check::Disk, node, disk.paths.first().map_or("", String::as_str));
-    // Some systems have a read-only root, and the rest on other file systems.
-    if disk.read_only && disk.paths.iter().any(|path| path != "/") {
+    // Some systems have a read-only root, and rgmanager tests the folder of the cluster itself.
+    let has = |folder: &str| disk.paths.iter().any(|path| path == folder);
+    if disk.read_only && has("/var/log") && !has("/var/lib/cluster") {
         return Some(tell(
             Severity::Error,
             sentence!("{paths} on {node} is read-only", paths, node),
@@ -427,49 +409,6 @@ fn check_certificates(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-fn check_links(facts: &Facts) -> Vec<Finding> {
-    let runs = |name: &NodeName| {
-        let node = facts.nodes.iter().find(|node| node.name == *name);
-        node.and_then(|node| node.report.as_ref().ok()).is_some_and(|report| report.corosync.running)
-    };
-    let mut findings = Vec::new();
-    for NodeFacts { name: node, health, .. } in &facts.nodes {
-        let links = match health {
-            Ok((NodeHealth { links: Some(links), .. }, _)) => links,
-            Ok(_) => {
-                findings.push(about(Check::Links, node, "")(
-                    Severity::Unknown,
-                    sentence!("The links of {node} are unknown: corosync is not running or not responding", node),
-                    sentence!("Start the cluster on {node}, then check again.", node),
-                ));
-                continue;
-            }
-            Err(why) => {
-                findings.push(unknown(Check::Links, node, why));
-                continue;
-            }
-        };
-        let is_reached = |other: &NodeName| links.iter().any(|link| link.node == *other && link.connected);
-        // All links to a powered-off node are down.
-        let faulty = |link: &&NodeLink| !link.connected && (is_reached(&link.node) || runs(&link.node));
-        let mut by_number: BTreeMap<u8, Vec<&NodeName>> = BTreeMap::new();
-        for link in links.iter().filter(faulty) {
-            by_number.entry(link.number).or_default().push(&link.node);
-        }
-        for (number, others) in by_number {
-            let is_cut = others.iter().any(|other| !is_reached(other));
-            let names: Vec<&str> = others.iter().map(|other| other.as_str()).collect();
-            let number = u32::from(number);
-            findings.push(about(Check::Links, node, &format!("link {number}"))(
-                if is_cut { Severity::Error } else { Severity::Warning },
-                sentence!("Link {number} from {node} to {others} is down", number, node, others = names.join(", ")),
-                sentence!("Check the network interface, cable and switch of link {number} on these nodes.", number),
-            ));
-        }
-    }
-    findings
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -504,15 +443,10 @@ mod tests {
         }
     }
 
-    fn link(node: &str, number: u8, connected: bool) -> NodeLink {
-        NodeLink { node: node.into(), number, connected }
-    }
-
-    pub(super) fn node(name: &str, others: [&str; 2]) -> NodeFacts {
+    pub(super) fn node(name: &str) -> NodeFacts {
         let health = NodeHealth {
             disks: vec![disk(50, 100)],
             certificates: vec![Certificate { file: "certificate.pem".into(), ends_at_ms: NOW_MS + 900 * DAY_MS }],
-            links: Some(others.iter().flat_map(|other| [link(other, 0, true), link(other, 1, true)]).collect()),
             ..NodeHealth::default()
         };
         NodeFacts {
@@ -520,7 +454,6 @@ mod tests {
             report: Ok(report()),
             health: Ok((health, ClockOffset { ahead_ms: 3, within_ms: 1 })),
             has_agents: true,
-            has_fence_method: Some(true),
         }
     }
 
@@ -532,7 +465,7 @@ mod tests {
     fn fine() -> Facts {
         Facts {
             now_ms: NOW_MS,
-            nodes: vec![node("n1", ["n2", "n3"]), node("n2", ["n1", "n3"]), node("n3", ["n1", "n2"])],
+            nodes: ["n1", "n2", "n3"].map(node).into(),
             devices: vec![query(DeviceAnswer::Status)],
             agents: Vec::new(),
             console_certificate_ms: Some(NOW_MS + 900 * DAY_MS),
@@ -560,11 +493,6 @@ mod tests {
     fn each_fault_is_found_once_with_its_reason() {
         use Severity::{Error, Unknown, Warning};
         let cases: &[(Change, Severity, &str)] = &[
-            (
-                |facts| facts.nodes[1].has_fence_method = Some(false),
-                Error,
-                "n2 has no fence method: if it fails, its services stay down",
-            ),
             (
                 |facts| facts.devices[0].answer = DeviceAnswer::Failed { by: "n2".into(), said: "wrong login".into() },
                 Error,
@@ -620,7 +548,14 @@ mod tests {
                 Error,
                 "/var/lib/cluster, /var/log on n1 has 0 MB of 20 GB free",
             ),
-            (|facts| health(facts).disks[0].read_only = true, Error, "/var/lib/cluster, /var/log on n1 is read-only"),
+            (
+                |facts| {
+                    health(facts).disks[0] =
+                        FileSystem { paths: vec!["/var/log".into()], read_only: true, ..disk(50, 100) }
+                },
+                Error,
+                "/var/log on n1 is read-only",
+            ),
             (
                 |facts| health(facts).certificates[0].ends_at_ms = NOW_MS + 7 * DAY_MS,
                 Warning,
@@ -631,34 +566,11 @@ mod tests {
                 Warning,
                 "The certificate of luci has expired or expires today",
             ),
-            (|facts| set_links(facts, "n2", &[false, true]), Warning, "Link 0 from n1 to n2 is down"),
-            (
-                |facts| health(facts).links = None,
-                Unknown,
-                "The links of n1 are unknown: corosync is not running or not responding",
-            ),
         ];
         assert_eq!(found(|_| {}), []);
         for (change, severity, text) in cases {
             assert_eq!(found(change), [(*severity, (*text).to_owned())]);
         }
-    }
-
-    fn set_links(facts: &mut Facts, to: &str, connected: &[bool]) {
-        let links = health(facts).links.as_mut().unwrap().iter_mut().filter(|link| link.node.as_str() == to);
-        links.zip(connected).for_each(|(link, connected)| link.connected = *connected);
-    }
-
-    #[test]
-    fn node_that_is_off_has_no_faulty_links_and_one_that_runs_is_cut_off() {
-        let cut = |facts: &mut Facts| set_links(facts, "n2", &[false, false]);
-        let severities = |found: Vec<(Severity, String)>| found.into_iter().map(|(one, _)| one).collect::<Vec<_>>();
-        assert_eq!(severities(found(cut)), [Severity::Error, Severity::Error]);
-        let stopped = found(|facts| {
-            cut(facts);
-            facts.nodes[1].report.as_mut().unwrap().corosync.running = false;
-        });
-        assert_eq!(stopped, []);
     }
 
     #[test]
@@ -667,7 +579,7 @@ mod tests {
         (facts.nodes[0].report, facts.nodes[0].health) = (Err("timeout".into()), Err("timeout".into()));
         let findings = evaluate(&facts);
         let checks: Vec<Check> = findings.iter().map(|finding| finding.check).collect();
-        assert_eq!(checks, Check::ALL[1..]);
+        assert_eq!(checks, Check::ALL[1..6]);
         let is_told = |finding: &Finding| {
             finding.severity == Severity::Unknown && &*finding.text == "n1 could not be checked: timeout"
         };

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     fn running(name: &str, ricci: &str, rgmanager: &str) -> NodeFacts {
-        let mut node = node(name, ["a", "b"]);
+        let mut node = node(name);
         let report = node.report.as_mut().unwrap();
         (report.ricci_version, report.rgmanager.version) = (ricci.into(), Some(rgmanager.into()));
         node

@@ -112,7 +112,6 @@ pub struct NodeFacts {
     pub address_removers: Vec<AddressRemover>,
     /// What the node would need for its next boot, to take over a service, or to fence.
     pub lacks: Vec<ProgramProblem>,
-    pub silent_devices: Vec<SilentDevice>,
     /// The members that answer small echo requests, but none that fill the MTU.
     pub lose_large_packets: Vec<NodeName>,
     /// What corosync-qdevice has last logged, if the quorum device does not vote.
@@ -429,13 +428,6 @@ pub enum ProgramFault {
     /// From a later release.
     #[serde(other)]
     Unknown,
-}
-
-/// A fence device of another node whose last status query failed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct SilentDevice {
-    pub node: NodeName,
-    pub device: String,
 }
 
 /// The running corosync.

@@ -7,9 +7,9 @@ use model::agents::servers::guard_command;
 use model::ids::{NodeName, ServiceName};
 use model::sentence;
 use model::sentence::Text;
-use model::status::{CheckCode, FenceState, Hazard};
+use model::status::{CheckCode, FenceEvidence, FenceState, Hazard};
 
-use super::facts::{Interface, NodeFacts, Peer, ProgramFault, ProgramProblem, SilentDevice};
+use super::facts::{Interface, NodeFacts, Peer, ProgramFault, ProgramProblem};
 use super::firewall::advice_for_ricci;
 use super::{Cause, Cluster, network, word};
 
@@ -23,22 +23,15 @@ pub(super) const LARGE_PACKETS_LOST: &str = CheckCode::LargePacketsLost.row().na
 pub(super) fn causes(cluster: &Cluster<'_>) -> Vec<Cause> {
     let working = Vec::from_iter(cluster.known.iter().filter(|it| it.1.working().is_some()).cloned());
     let mut causes = Vec::from_iter(lacks(&working).filter_map(|(node, lack)| of_lack(node, lack)));
-    for (node, facts) in &working {
-        // A single failure can be a collision with another query.
-        let evidence = facts.status.as_ref().and_then(|status| status.evidence.as_ref());
-        let is_confirmed = |device: &&SilentDevice| {
-            evidence
-                .is_none_or(|all| all.fencing.iter().any(|it| it.node == device.node && it.state == FenceState::Silent))
-        };
-        causes.extend(facts.silent_devices.iter().filter(is_confirmed).map(|device| of_device(node, device)));
-    }
+    let evidence = cluster.facts.local.working().and_then(|status| status.evidence.as_ref());
+    let methods = evidence.into_iter().flat_map(|it| &it.fencing);
+    causes.extend(methods.filter(|method| method.state == FenceState::Silent).map(of_device));
     causes.extend(packet_sizes(&cluster.known));
     causes.extend(not_enabled(&working));
     causes.extend(unchecked(cluster));
     causes.extend(removers(&cluster.known).map(|(cause, _)| cause));
     causes.extend(clones(&cluster.known));
     // Only rgmanager can find these.
-    let evidence = cluster.facts.local.working().and_then(|status| status.evidence.as_ref());
     for hazard in evidence
         .into_iter()
         .flat_map(|it| &it.hazards)
@@ -252,7 +245,8 @@ fn unchecked(cluster: &Cluster<'_>) -> Vec<Cause> {
     cluster.facts.peers.iter().filter(|(node, _)| is_online(node)).filter_map(cause).collect()
 }
 
-fn of_device(by: &NodeName, SilentDevice { node, device }: &SilentDevice) -> Cause {
+fn of_device(FenceEvidence { node, by, devices: device, .. }: &FenceEvidence) -> Cause {
+    let by = by.as_ref().unwrap_or(node);
     let problem = sentence!("{by} may be unable to fence {node}: its last query of {device} failed.", by, node, device);
     let advice =
         sentence!("Check the power, network, address and login of {device}. Then test it on {by}:", device, by);

@@ -24,7 +24,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::health::prerequisites::{PrerequisiteProblem, lacks};
-use crate::health::{Observation, Problem, ProblemKind, Records, health};
+use crate::health::{Observation, Problem, ProblemKind, Records, catalogue, health};
 pub use facts::Facts;
 use facts::{NodeFacts, Peer};
 pub use latent::{hazards, no_heartbeats};
@@ -71,35 +71,7 @@ impl Cause {
 
     /// A fault that rgmanager has found itself.
     fn of_alarm(node: &NodeName, alarm: &Alarm) -> Self {
-        let code = match alarm.kind {
-            AlarmKind::CorosyncDiffers => "corosync-differs",
-            AlarmKind::OtherManager => "other-manager",
-            AlarmKind::DuplicateAddress => "duplicate-address",
-            AlarmKind::DuplicateUnit => "duplicate-unit",
-            AlarmKind::DuplicateContainer => "duplicate-container",
-            AlarmKind::Application => "application",
-            AlarmKind::CorosyncStateUnwritable | AlarmKind::FilesUnwritable => "disk-unwritable",
-            AlarmKind::Folder => "folder",
-            AlarmKind::ReleaseTooOld => "release-differs",
-            AlarmKind::FenceMethod => "fence-method-doubted",
-            AlarmKind::OutsideDomain => "outside-domain",
-            AlarmKind::LinkDown => "link-down",
-            AlarmKind::ChangeWaits => "change-waits",
-            AlarmKind::ConfConflict => "conf-conflict",
-            AlarmKind::MembershipStuck => "membership-stuck",
-            AlarmKind::DaemonHangs => "daemon-hangs",
-            AlarmKind::LeaveWaits => "leave-waits",
-            AlarmKind::Withdrawn => "withdrawn",
-            AlarmKind::Files => "files-differ",
-            AlarmKind::Job => "job-failed",
-            AlarmKind::Certificate => "certificate-expires",
-            AlarmKind::AddressRemoved => "address-removed",
-            AlarmKind::ServiceNetwork => "service-network",
-            AlarmKind::Stranger => "address-taken",
-            AlarmKind::NoCarrier => "no-carrier",
-            AlarmKind::Pooler => "pooler",
-            _ => "alarm",
-        };
+        let code = catalogue::of_alarm(node, alarm).code;
         let mut cause = Self::of_node(code, node, alarm.cause.clone()).advise(alarm.remedy.clone());
         if let Some(repair) = alarm.repair() {
             cause = cause.run(repair.command.to_owned()).advise(repair.advice.clone());

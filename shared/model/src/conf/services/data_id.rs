@@ -6,8 +6,10 @@
 use std::collections::BTreeMap;
 
 use super::databases::ELEMENT;
+use crate::conf::changes::diff::diff;
 use crate::conf::document::{Document, ElementId};
 use crate::conf::edit::{Edit, apply};
+use crate::conf::types::{Conf, Service};
 use crate::ids::ConfVersion;
 
 /// The name of the attribute.
@@ -58,6 +60,14 @@ pub fn record(text: &str, ids: &BTreeMap<&str, u64>, version: ConfVersion) -> Op
         }
     }
     Some(document.print())
+}
+
+/// Whether the only change between two versions is that rgmanager has recorded new IDs.
+pub fn is_only_change(before: &Conf, after: &Conf) -> bool {
+    let is_recorded =
+        |new: &Service| new.data_id.is_some() && before.service(&new.name).is_some_and(|old| old.data_id.is_none());
+    let recorded = after.services.iter().filter(|service| is_recorded(service)).count();
+    recorded > 0 && diff(before, after).len() == recorded
 }
 
 #[cfg(test)]

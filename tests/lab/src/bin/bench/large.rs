@@ -125,6 +125,7 @@ fn status() -> ClusterStatus {
         standby: false,
         targets: Vec::new(),
         watches: Vec::new(),
+        interruption: None,
         alarms: Vec::new(),
         attributes: std::collections::BTreeMap::new(),
     };
