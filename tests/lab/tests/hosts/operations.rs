@@ -76,3 +76,36 @@ fn application_is_handed_back_and_added_again_after_a_power_cut() -> Result<()> 
         repair",
     )
 }
+
+#[test]
+fn console_tells_of_a_blackout_with_and_without_luci() -> Result<()> {
+    holds(
+        "cluster devices console template
+        create-console web owner 1
+        create-web web owner 1
+        power-off-all-and-one-on web standby 1
+        wait web owner 200
+        repair
+        stop-luci web owner 1
+        power-off-all web owner 1
+        wait web owner 0
+        repair",
+    )
+}
+
+#[test]
+fn prediction_knows_a_silent_board_and_a_broken_standby_and_late_messages_keep_their_order() -> Result<()> {
+    holds(
+        "cluster devices console template
+        create-console web owner 1
+        create-web web owner 1
+        refuse-messages web owner 1
+        silence-board web owner 1
+        power-off web owner 1
+        wait web owner 600
+        repair
+        mask-unit web standby 1
+        power-off web owner 1
+        repair",
+    )
+}

@@ -41,6 +41,10 @@ pub enum Audit {
     Daemons,
     /// The services survive a failure if `clustat --survival` has said so.
     Survival,
+    /// `clustat --what-if-lost` agrees with that, and the web server recovers if it says so.
+    Prediction,
+    /// luci's incidents and messages match the outages that a client of the web server has seen.
+    Truth,
     /// A time that is shown as restorable can be restored.
     Restorable,
     /// After a success the effect is there, and a task on an undisturbed cluster does not fail halfway.

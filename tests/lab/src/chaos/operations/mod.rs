@@ -17,6 +17,7 @@ mod shorten;
 mod site;
 mod step;
 mod steps;
+mod truth;
 
 pub use self::audits::{Audit, Finding};
 pub use self::draw::draw;

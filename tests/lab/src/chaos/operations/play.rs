@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::thread::Scope;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Result, ensure};
 use serde_json::Value;
@@ -15,6 +15,7 @@ use super::script::{Operation, Part, Script, text_of};
 use super::servers::ServerWatch;
 use super::site::{ResolvedOperation, Site};
 use super::step::{ClientImpact, Effect, StepAction};
+use super::truth::{self, Witness};
 use crate::{CommandOutput, Endpoint, HolderWatch, wait_for};
 
 /// The exit code of `api` in `prelude.sh` after a failed task.
@@ -92,6 +93,7 @@ pub(super) struct Run<'a> {
     /// Since the last repair, a command has failed halfway, or steps have met.
     pub is_disturbed: bool,
     pub tasks: VecDeque<OpenTask>,
+    pub witness: Option<Witness>,
     line: usize,
     outcome: Outcome,
 }
@@ -145,6 +147,7 @@ impl<'a> Run<'a> {
             damage: Vec::new(),
             is_disturbed: false,
             tasks: VecDeque::new(),
+            witness: None,
             line: 0,
             outcome: Outcome::default(),
         }
@@ -190,6 +193,9 @@ impl<'a> Run<'a> {
         self.audit_services(&self.services(), Audit::Served);
         self.servers.extend(new.and_then(|service| ServerWatch::start(scope, &self.site.lab, service)));
         self.audit_new_cluster();
+        if new == Some(Service::Web) && self.site.has(Part::Console) && !self.site.has(Part::Rebuild) {
+            self.witness = Some(Witness::start(self.site)?);
+        }
         Ok(())
     }
 
@@ -199,9 +205,14 @@ impl<'a> Run<'a> {
         self.is_disturbed |= !is_plain;
         let attempts = Vec::from_iter(line.iter().map(|operation| self.prepare(*operation)));
         let (conf, promised) = (self.site.conf(), self.promised(&attempts[0].placed, harm));
+        let is_predicted = is_plain && self.is_recovery_predicted(&attempts[0].placed);
+        let begun = truth::ms(SystemTime::now());
         let attempts = self.attempt(attempts)?;
         for Attempt { placed, has_struck, .. } in &attempts {
             let is_fault = matches!(placed.operation.step.act, StepAction::Fault(_));
+            if let Some(witness) = self.witness.as_mut().filter(|_| is_fault && is_plain && *has_struck) {
+                witness.faults.push(begun);
+            }
             ensure!(*has_struck || !is_fault || harm > ClientImpact::Nothing, "{} did not strike", placed.operation);
             if *has_struck {
                 self.outcome.steps += 1;
@@ -218,6 +229,8 @@ impl<'a> Run<'a> {
         }
         if harm == ClientImpact::Nothing && self.harm() <= ClientImpact::Latent {
             self.audit_services(&self.services(), Audit::Served);
+        } else if is_predicted && promised.is_empty() {
+            self.audit_services(&[Service::Web], Audit::Prediction);
         } else {
             self.audit_services(&promised, Audit::Survival);
         }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 
 use super::audits::Audit;
+use super::clients::Service;
 use super::play::Run;
 use super::site::items;
 use crate::{Endpoint, host_name, wait_for};
@@ -50,6 +51,9 @@ impl Run<'_> {
         let due = if remains.is_none() { self.services() } else { Vec::new() };
         remains.into_iter().for_each(|text| self.report(Audit::Recovery, text));
         self.audit_services(&due, Audit::Recovery);
+        if self.served.contains(&Service::Web) {
+            self.audit_truth();
+        }
         Ok(())
     }
 

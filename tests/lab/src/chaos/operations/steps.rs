@@ -121,6 +121,17 @@ pub(super) const STEPS: &[Step] = &[
     command("kill-luci", "echo luci >>/var/tmp/killed; systemctl kill --signal=KILL luci")
         .needs(Console)
         .shows(ChangesAtConsole("invocation luci")),
+    command("stop-luci", "echo luci >>/var/tmp/killed; systemctl kill --signal=KILL luci; systemctl stop luci")
+        .needs(Console)
+        .until(Latent, "systemctl start luci")
+        .followed_by("power-off-all")
+        .shows(ChangesAtConsole("systemctl is-active luci || true")),
+    command("refuse-messages", "touch refuse-messages")
+        .needs(Console)
+        .until(Nothing, "rm -f refuse-messages")
+        .followed_by("power-off")
+        .weight(2)
+        .shows(Audited),
     // Faults
     fault("power-off", Lab::power_off, is_off).predicted_as("node").weight(6),
     fault("pull-plug", Lab::pull_plug, is_off).needs(Watchdogs).predicted_as("plug-pulled").weight(2),
@@ -130,6 +141,16 @@ pub(super) const STEPS: &[Step] = &[
         |lab, _| (2..=lab.hosts()).try_fold(lab.power_off(1)?, |_, host| lab.power_off(host)),
         |lab, _| (1..=lab.hosts()).all(|host| is_off(lab, host)),
     ),
+    fault(
+        "power-off-all-and-one-on",
+        |lab, node| {
+            (1..=lab.hosts()).try_for_each(|host| lab.power_off(host).map(drop))?;
+            lab.power_on(node)
+        },
+        |lab, node| (1..=lab.hosts()).all(|host| is_off(lab, host) == (host != node)),
+    )
+    .needs(Console)
+    .followed_by("wait"),
     fault(
         "isolate",
         |lab, host| {
@@ -146,6 +167,8 @@ pub(super) const STEPS: &[Step] = &[
     )
     .needs(Devices),
     on_node("kill-daemon", KILL_DAEMON).harms(Outage).changes(DAEMON).separates(),
+    // Nobody is there to repair anything.
+    command("wait", "sleep $((20 + number / 20))").needs(Console).shows(Audited),
     // Habits on any node
     on_node("restart-daemon", "systemctl restart $(one_of rgmanager corosync ricci)").harms(Outage).changes(DAEMON),
     on_node("reload-rgmanager", "systemctl daemon-reload; systemctl reload rgmanager").changes("invocation rgmanager"),
