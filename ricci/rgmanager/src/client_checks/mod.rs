@@ -259,6 +259,7 @@ impl ClientChecks {
                     phase: phase.clone(),
                     is_suspended: situation.is_suspended && !has_outside_holder,
                     peer_failing: peer.and_then(|(_, report)| report.failing_since),
+                    is_only_address: conf.service(&service.name).is_some_and(is_only_address),
                 };
                 if let Some(duties) = entry.assign(duty) {
                     let context = Arc::clone(&self.context);
@@ -356,6 +357,10 @@ fn observer<'n>(conf: &Conf, service: &ServiceStatus, members: &[&'n NodeName]) 
     let start = service.name.as_str().bytes().map(usize::from).sum::<usize>().checked_rem(members.len())?;
     let mut others = members[start..].iter().chain(&members[..start]).copied().filter(|node| Some(*node) != owner);
     others.clone().find(is_in_domain).or_else(|| others.next())
+}
+
+fn is_only_address(service: &model::conf::types::Service) -> bool {
+    !service.needs.is_empty() && service.tree.iter().all(|it| it.kind == "ip" && it.children.is_empty())
 }
 
 #[cfg(test)]

@@ -33,8 +33,14 @@ impl Story {
         let check = Arc::new(conf.unwrap().services.remove(0).checks.remove(0));
         let nodes = [Role::Owner, Role::Observer].map(|role| {
             let phase = Phase::Started { owner: "n1".into(), at: None };
-            let duty =
-                CheckAssignment { check: Arc::clone(&check), role, phase, is_suspended: false, peer_failing: None };
+            let duty = CheckAssignment {
+                check: Arc::clone(&check),
+                role,
+                phase,
+                is_suspended: false,
+                peer_failing: None,
+                is_only_address: false,
+            };
             (Tracker::new(duty, Time(0)), Time(0), true)
         });
         let (names, states) = (["n1".into(), "n2".into()], Vec::new());
@@ -178,6 +184,16 @@ fn check_that_has_not_passed_since_the_start_restarts_nothing() {
     story.change(|duty| duty.phase = Phase::Started { owner: "n1".into(), at: Some(Time(5_000)) });
     let status = story.run(300, [REFUSED, REFUSED]);
     assert_eq!((status.state, status.reaction, story.recovered), (NoAnswer, Some(Reaction::NeverPassed), None));
+}
+
+#[test]
+fn address_leaves_a_hung_server_of_another_service_if_its_check_has_passed_before() {
+    for (mut story, recovers) in [(Story::passing(""), true), (Story::new(""), false)] {
+        story.change(|duty| duty.is_only_address = true);
+        story.change(|duty| duty.phase = Phase::Started { owner: "n1".into(), at: Some(Time(5_000)) });
+        story.run(60, [SILENT, SILENT]);
+        assert_eq!(story.recovered.is_some(), recovers);
+    }
 }
 
 #[test]

@@ -30,6 +30,8 @@ pub(super) struct CheckAssignment {
     pub(super) is_suspended: bool,
     /// Since when the check fails on the other node that runs it, by the clock of that node.
     pub(super) peer_failing: Option<Time>,
+    /// The server belongs to another service and runs already, so a start of this one needs no time to warm up.
+    pub(super) is_only_address: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -71,7 +73,7 @@ pub(crate) struct CheckReport {
     pub(super) is_confirmed: bool,
     /// The failure has lasted long enough for a recovery.
     pub(super) is_overdue: bool,
-    /// A request has succeeded since the service started.
+    /// A request has succeeded since the service started, or should have, because the service has only addresses.
     pub(super) has_passed: bool,
     /// `CheckAssignment::peer_failing` before the last request, if that succeeded. It shows without a common clock
     /// that the request came after the failure on the other node.
@@ -110,12 +112,14 @@ pub(super) struct Tracker {
     last_answer: Option<Time>,
     /// The first of the failures in a row that count for a recovery.
     counted_since: Option<Time>,
+    /// A request has succeeded, also before the last start, so the check itself is right.
+    is_proven: bool,
 }
 
 impl Tracker {
     pub(super) fn new(duty: CheckAssignment, now: Time) -> Self {
         let report = CheckReport::default();
-        let mut tracker = Self { duty, report, changed: now, last_answer: None, counted_since: None };
+        let mut tracker = Self { duty, report, changed: now, last_answer: None, counted_since: None, is_proven: false };
         tracker.restart(now);
         tracker
     }
@@ -136,6 +140,7 @@ impl Tracker {
     pub(super) fn follow(&mut self, duty: CheckAssignment, now: Time) -> bool {
         let before = std::mem::replace(&mut self.duty, duty);
         let is_new = self.duty.is_other_work(&before);
+        self.is_proven &= self.duty.check == before.check;
         if is_new {
             self.restart(now);
         }
@@ -181,6 +186,7 @@ impl Tracker {
             report.failing_since = None;
             self.counted_since = None;
             report.has_passed = true;
+            self.is_proven = true;
             report.is_confirmed = false;
             report.is_overdue = false;
             if let Some(gap) = &mut report.gap {
@@ -200,6 +206,7 @@ impl Tracker {
         report.failing_since.get_or_insert(begun);
         let counts = counts(&duty.check, fault.kind) && !duty.is_suspended;
         report.is_overdue = counts && has_lasted(self.counted_since, duty.check.recover_after_ms);
+        report.has_passed |= report.is_overdue && self.is_proven && duty.is_only_address;
         report.is_confirmed |= report.is_overdue && report.has_passed;
         self.counted_since = counts.then(|| self.counted_since.unwrap_or(begun));
         report.passed_despite = None;

@@ -121,6 +121,10 @@ impl Guard {
                 sighting = sightings.recv() => sighting.into_iter().for_each(|it| self.take_sighting(it)),
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.send_next().await,
             }
+            // Under a limit of the rate, a first announcement must not wait in the channel behind repeated ones.
+            while let Ok(event) = events.try_recv() {
+                self.take_event(event);
+            }
             let strangers = self.strangers();
             if strangers != reported {
                 report(strangers.iter().filter_map(|it| self.alarm(*it)).collect()).await;

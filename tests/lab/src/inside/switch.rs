@@ -221,7 +221,7 @@ fn ruleset(faults: &Faults) -> String {
         Nic::ALL.iter().for_each(|nic| drop_port(plan::port(*host, *nic), ""));
     }
     for ((host, nic), percent) in &faults.loss {
-        drop_port(plan::port(*host, *nic), &format!("numgen random mod 100 < {percent} "));
+        drop_port(plan::port(*host, *nic), &format!("numgen random mod 100 <= {} ", percent - 1));
     }
     for address in faults.silent_bmcs.iter().map(|host| plan::bmc_address(*host)) {
         rules.push(format!("ip daddr {address} drop"));
