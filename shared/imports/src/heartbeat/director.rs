@@ -28,10 +28,20 @@ pub(super) fn file_of<'t>(resource: &Resource, files: &'t BTreeMap<String, Strin
     Some(text)
 }
 
+/// The file becomes an attribute in cluster.conf, and XML cannot hold control characters.
+fn without_control_characters(text: &str, report: &mut Report) -> String {
+    let is_control = |letter: char| letter.is_control() && !matches!(letter, '\n' | '\t');
+    for (number, _) in (1..).zip(text.lines()).filter(|(_, line)| line.contains(is_control)) {
+        let text = "the line contains a control character, which is left out";
+        report.warning(File::Ldirectord.line(number), "encoding", text, "check that the line is still correct");
+    }
+    text.replace(is_control, "")
+}
+
 /// The resource that runs the file.
 pub(super) fn translate(text: &str, place: SourceLocation, report: &mut Report) -> ResourceSpec {
     report_undecoded(text, File::Ldirectord, report);
-    let text = &comment_out_unknown(&with_plain_characters(text), report);
+    let text = &comment_out_unknown(&without_control_characters(&with_plain_characters(text), report), report);
     let director = parse(text);
     report_lines(&director, report);
     report_faults(&director, report);

@@ -686,6 +686,15 @@ fn a_load_balancer_is_imported_with_its_file() {
 }
 
 #[test]
+fn control_character_in_the_file_of_a_load_balancer_is_left_out_and_its_line_is_named() {
+    let file = include_str!("../fixtures/heartbeat/directors/ldirectord.cf");
+    let directors = [("ldirectord.cf".to_owned(), format!("# one\n# two \x1b[A\n{file}"))].into();
+    let import = import(&Folder { directors, ..folder("directors") });
+    assert!(mistakes(&import).contains(&"ldirectord.cf:2 encoding".to_owned()), "{:?}", mistakes(&import));
+    assert!(conf(&import).services[0].tree[0].children[0].children[0].attributes["config"].contains("# two [A\n"));
+}
+
+#[test]
 fn settings_of_a_load_balancer_are_kept_and_secrets_are_not_shown() {
     let file = "novelty=1\nvirtual=192.0.2.80:3306\n    real=192.0.2.11:3306 masq 5\n    passwd=\"geheim\"\n";
     let directors = [("db.cf".to_owned(), file.to_owned())].into();

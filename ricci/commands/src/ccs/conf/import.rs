@@ -107,7 +107,7 @@ fn from_pacemaker(cib: &str, rest: &[String]) -> Result<Import, CcsError> {
     let (answers, renamed) = split_answers(rest.iter());
     let files = PacemakerFiles {
         cib_xml: read_required(cib, CIB_BYTES_MAX)?,
-        corosync_conf: corosync.map(|file| read_required(file, 4 * BYTES_MAX)).transpose()?.unwrap_or_default(),
+        corosync_conf: corosync.map(|file| read_required(file, BYTES_MAX)).transpose()?.unwrap_or_default(),
     };
     let renamed = read_names(&renamed)?;
     Ok(pacemaker::import(&Input { files, renamed, added: Vec::new(), answers, keeps_node_ids: true }))
@@ -133,9 +133,9 @@ fn from_keepalived(first: &str, rest: &[String]) -> Result<Import, CcsError> {
 fn read_keepalived(node: NodeName, path: &str) -> Result<NodeFiles, CcsError> {
     let folder = Path::new(path);
     if !folder.is_dir() {
-        return Ok(NodeFiles { node, main: read_required(path, 4 * BYTES_MAX)?, others: None });
+        return Ok(NodeFiles { node, main: read_required(path, BYTES_MAX)?, others: None });
     }
-    let main = read_required(&format!("{path}/keepalived.conf"), 4 * BYTES_MAX)?;
+    let main = read_required(&format!("{path}/keepalived.conf"), BYTES_MAX)?;
     let mut others = BTreeMap::new();
     let mut names = names_in(folder);
     let mut next = 0;
@@ -179,8 +179,10 @@ fn split_by<'w>(words: impl Iterator<Item = &'w String>, is_key: fn(&str) -> boo
 }
 
 fn read_required(path: &str, limit: usize) -> Result<String, CcsError> {
-    let bytes = read_bytes(Path::new(path), limit)?.ok_or_else(|| CcsError::new(format!("{path} does not exist")))?;
-    if bytes.len() > limit {
+    // In UTF-16 or UTF-32, a text within the limit has more bytes.
+    let bytes =
+        read_bytes(Path::new(path), 4 * limit)?.ok_or_else(|| CcsError::new(format!("{path} does not exist")))?;
+    if bytes.len() > 4 * limit {
         return Err(CcsError::new(format!("{path} is larger than {} KiB", limit / 1024)));
     }
     let text = text_of(Path::new(path), &bytes)?;
@@ -310,4 +312,17 @@ fn render(report: &Report, answers: &Answers, controls: Controls) -> String {
         text.push_str(&format!("\n{}\n", totals.join(", ")));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusal_of_a_large_file_names_the_limit_of_the_import() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, "# comment\n".repeat(30_000)).unwrap();
+        let error = read_keepalived(NodeName("web1".into()), file.path().to_str().unwrap()).err().unwrap();
+        assert!(format!("{error:?}").contains("is larger than 64 KiB"), "{error:?}");
+    }
 }

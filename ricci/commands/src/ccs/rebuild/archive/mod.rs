@@ -90,13 +90,19 @@ pub enum ArchiveError {
     Damaged(String),
     #[error("has more than {} MiB of contents, which is the limit for the archive of a cluster", BYTES_MAX >> 20)]
     TooLarge,
+    #[error("does not fit into the memory that ccs may use; free some memory, or raise the limit of ulimit -v")]
+    OutOfMemory,
     #[error("was written by a later release (format {0}); upgrade ccs")]
     Newer(u64),
 }
 
 impl From<io::Error> for ArchiveError {
     fn from(error: io::Error) -> Self {
-        if error.kind() == io::ErrorKind::UnexpectedEof { Self::Truncated } else { damaged(error) }
+        match error.kind() {
+            io::ErrorKind::UnexpectedEof => Self::Truncated,
+            io::ErrorKind::OutOfMemory => Self::OutOfMemory,
+            _ => damaged(error),
+        }
     }
 }
 
@@ -263,22 +269,29 @@ fn pack(members: &Members, at: Time) -> io::Result<Vec<u8>> {
 fn unpack(mut input: impl Read, bytes_max: u64) -> Result<Members, ArchiveError> {
     let mut magic = [0; 2];
     input.read_exact(&mut magic)?;
-    if magic != GZIP_MAGIC {
-        return Err(ArchiveError::Foreign);
-    }
+    // A browser or gunzip may have removed the compression.
+    let input = magic.chain(input);
+    let input: Box<dyn Read + '_> = if magic == GZIP_MAGIC { Box::new(GzDecoder::new(input)) } else { Box::new(input) };
     let mut stream = Vec::new();
-    GzDecoder::new(magic.chain(input)).take(bytes_max + 1).read_to_end(&mut stream)?;
-    // A tar stream begins with the name of its first member.
-    if !stream.starts_with(MANIFEST.as_bytes()) {
-        return Err(ArchiveError::Foreign);
-    }
+    input.take(bytes_max + 1).read_to_end(&mut stream)?;
+    // After unpacking and packing again, the members are in a folder, and in any order.
+    let folder_of = |entry: tar::Entry<'_, _>| {
+        Some(String::from_utf8_lossy(&entry.path_bytes()).strip_suffix(MANIFEST)?.to_owned())
+    };
+    let mut listing = tar::Archive::new(&stream[..]);
+    let folders = listing.entries()?.map_while(Result::ok).filter_map(folder_of);
+    let folder = folders.min_by_key(String::len).ok_or(ArchiveError::Foreign)?;
     if stream.len() as u64 > bytes_max {
         return Err(ArchiveError::TooLarge);
     }
     let mut members = Members::new();
     for entry in tar::Archive::new(&stream[..]).entries()? {
         let mut entry = entry?;
-        let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+        let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+        let name = path.strip_prefix(&folder).unwrap_or(&path).to_owned();
+        if entry.header().entry_type().is_dir() {
+            continue;
+        }
         // A sparse file could be far larger than the stream.
         if !entry.header().entry_type().is_file() {
             return Err(damaged(format!("{name} is not a regular file")));

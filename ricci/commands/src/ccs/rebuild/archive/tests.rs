@@ -83,6 +83,20 @@ fn no_flipped_bit_changes_the_contents() {
 }
 
 #[test]
+fn archive_is_read_after_gunzip_and_after_packing_it_again() {
+    let members = Members::from([(MANIFEST.into(), b"{}".to_vec()), ("secrets/a".into(), b"a".to_vec())]);
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("a.tar.gz"), pack(&members, Time(0)).unwrap()).unwrap();
+    let script =
+        "mkdir prod; tar -C prod -xf a.tar.gz; tar -C prod -czf dot.tgz .; tar -czf folder.tgz prod; gunzip a.tar.gz";
+    assert!(std::process::Command::new("sh").args(["-ec", script]).current_dir(&folder).status().unwrap().success());
+    for name in ["a.tar", "dot.tgz", "folder.tgz"] {
+        assert_eq!(unpack(std::fs::File::open(folder.path().join(name)).unwrap(), BYTES_MAX), Ok(members.clone()));
+    }
+    assert_eq!(ArchiveError::from(io::Error::from(io::ErrorKind::OutOfMemory)), ArchiveError::OutOfMemory);
+}
+
+#[test]
 fn other_files_are_foreign() {
     let bundle = pack(&Members::from([("README.txt".into(), b"support".to_vec())]), Time(0)).unwrap();
     for bytes in [&b"<cluster name='prod'/>"[..], &bundle] {
