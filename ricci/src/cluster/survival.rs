@@ -67,7 +67,7 @@ pub(crate) async fn accept_risk(
     State(app): State<Arc<App>>,
     JsonBody(risk): JsonBody<AcceptedRisk>,
 ) -> Result<StatusCode, ApiError> {
-    set_attributes(&app, risk.changes(Time(crate::clock::now_ms())).into()).await.map(|()| StatusCode::NO_CONTENT)
+    set_attributes(&app, risk.changes(Time(crate::clock::now_ms()))).await.map(|()| StatusCode::NO_CONTENT)
 }
 
 pub(crate) async fn set_attributes(app: &App, changes: Vec<AttributeChange>) -> Result<(), ApiError> {

@@ -9,7 +9,7 @@ use management::health::{
 use model::agents::fence_names::is_same_argument;
 use model::conf::types::Conf;
 use model::ids::{NodeName, Time};
-use model::status::risks::{AcceptedRisk, meant};
+use model::status::risks::{AcceptedRisk, REASON_CHARS_MAX, meant};
 
 use crate::app::fencing::fence_tests::{MethodStanding, MethodTestStatus};
 use crate::app::{App, AppError, FieldError, Principal};
@@ -20,7 +20,6 @@ use crate::repo::fence_tests::RungVerdict;
 
 /// An acceptance must be renewed at least once a year.
 const ACCEPTED_MS_MAX: i64 = 367 * 24 * 3600 * 1000;
-const REASON_MAX: usize = 500;
 const SHOWN_WAIT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// When each node failed that is not fenced yet, and each service that is still down.
@@ -158,7 +157,7 @@ impl App {
         let reason = reason.trim();
         let now = clock::now_ms();
         let mut fields = Vec::new();
-        if reason.is_empty() || reason.chars().count() > REASON_MAX {
+        if reason.is_empty() || reason.chars().count() > REASON_CHARS_MAX {
             fields.push(FieldError::new("reason", "enter a reason of at most 500 characters"));
         }
         if !(now + 1..=now + ACCEPTED_MS_MAX).contains(&until) {
