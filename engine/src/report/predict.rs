@@ -345,6 +345,18 @@ impl<'a> Simulation<'a> {
             return self.stop_everything(before);
         }
         self.settle(faults);
+        let has_failed = |victim: &&NodeId| self.fencing.failed.iter().any(|(node, _)| node == *victim);
+        for name in self.state.lost.keys().filter(has_failed).map(|victim| node_name(&self.conf, *victim)) {
+            self.steps.push(Fact {
+                at: self.now,
+                text: sentence!("No fence method of {name} works, so its services stay down", name).into(),
+                subject: Subject::Node(name),
+                severity: FactSeverity::Error,
+                kind: FactKind::FenceFailed,
+                reason: None,
+                detail: None,
+            });
+        }
         let changes = changes(before, &self.state, &self.conf);
         Prediction { refused: None, steps: self.steps, changes }
     }
@@ -643,6 +655,12 @@ fn changes(before: &JoinedState, after: &ReplicatedState, conf: &Conf) -> Vec<Pr
         let change = |to, reason| PredictedChange { service: name.clone(), from: from.clone(), to, reason };
         match after.services.get(name) {
             Some(record) => {
+                // The record of a service does not change until its owner is fenced.
+                let is_lost = |node: &NodeId| after.lost.contains_key(node) && !before.state.lost.contains_key(node);
+                if let Some(owner) = record.owner.filter(|it| is_lost(it) && record.state != ServiceState::Failed) {
+                    let reason = Reason::NodeLost { node: node_name(conf, owner) };
+                    return Some(change((ServiceState::Recoverable, None), reason));
+                }
                 let to = shown(conf, record);
                 (from != to).then(|| change(to, record.reason.clone()))
             }

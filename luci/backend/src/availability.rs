@@ -13,12 +13,14 @@ use crate::incidents::{Incident, Outage, Span};
 use crate::repo::history::availability::{Changes, Downtime, DowntimeKind, TrackedPeriod};
 use crate::repo::history::events::Event;
 
-/// Shorter observation gaps do not count as unknown, because the members report the missed events.
+/// A shorter observation gap counts as unknown only for the services that were started in it.
 pub const GAP_MS: i64 = 120_000;
 /// The beginning of a service that has not run yet: it is listed, and none of its time counts.
 const NOT_YET: i64 = i64::MAX;
 /// How often to store the time up to which the state is known.
 const CONFIRM_EVERY_MS: i64 = 15_000;
+/// A confirmation that is later than this shows a gap.
+const SHORT_GAP_MS: i64 = CONFIRM_EVERY_MS + 5_000;
 
 /// A snapshot of a cluster.
 #[derive(Debug, Clone, Copy)]
@@ -152,6 +154,8 @@ fn follow(known: AvailabilityInput<'_>, followed: &[TrackedPeriod]) -> Changes {
     let by_service: BTreeMap<&str, &TrackedPeriod> = followed.iter().map(|one| (one.service.as_str(), one)).collect();
     let before = |service: &str| by_service.get(service).copied();
     confirm(known.at, followed, &mut changes);
+    let confirmed = before("").and_then(|cluster| cluster.until_at);
+    let short_gap_since = confirmed.filter(|at| (SHORT_GAP_MS..=GAP_MS).contains(&(known.at - at)));
     let services: BTreeSet<&str> = known.status.services.iter().map(|service| service.name.as_str()).collect();
     for service in &known.status.services {
         let name = service.name.as_str();
@@ -170,7 +174,12 @@ fn follow(known: AvailabilityInput<'_>, followed: &[TrackedPeriod]) -> Changes {
             Some(TrackedPeriod { since_at: NOT_YET, .. }) => {
                 changes.followed.extend(first_run(known, service, 0).map(|at| row(name, at, None)));
             }
-            Some(_) => {}
+            // The nodes lose their events when they restart, so those of a gap may be incomplete.
+            Some(_) => {
+                let changed = service.last_transition.map(ms).filter(|_| is_off(service) == Some(false));
+                let period = short_gap_since.zip(changed).filter(|(since, changed)| changed > since);
+                changes.put.extend(period.map(|(since, at)| Downtime { until_at: Some(at), ..unknown(name, since) }));
+            }
         }
     }
     let present = followed.iter().filter(|one| !one.service.is_empty() && one.until_at.is_none());
@@ -549,6 +558,17 @@ mod tests {
             protocol: None,
             waits_for_fencing_of: Vec::new(),
             evidence: None,
+        }
+    }
+
+    #[test]
+    fn short_gap_is_unknown_for_a_service_that_was_started_in_it() {
+        let tracked = [followed("", 0, Some(100_000)), followed("service:web", 0, None)];
+        let unknown = down("service:web", DowntimeKind::Unknown, 100_000, Some(130_000));
+        for (started, expected) in [(130_000, vec![unknown]), (90_000, Vec::new())] {
+            let status = status(ServiceState::Started, started);
+            let known = AvailabilityInput { status: &status, at: 140_000, events: &[], incidents: &[] };
+            assert_eq!(changes(known, &tracked, &[]).put, expected);
         }
     }
 

@@ -47,7 +47,8 @@ impl StreamGap {
         let own = now.nodes.iter().find(|node| node.local).and_then(|node| node.interruption);
         let period = match own.filter(|own| own.booted > self.since) {
             Some(own) => (own.last_alive.max(self.since), own.booted),
-            None => self.was_watched.then_some((self.since, now.at))?,
+            // Without a reboot, an operator has stopped and started the cluster.
+            None => (self.was_watched && self.has_rebooted(now)).then_some((self.since, now.at))?,
         };
         let is_unharmed = |it: &ServiceStatus| !it.is_enabled() || matches!(it.reason, Reason::TakenOver { .. });
         self.blackout(period, |name| !now.service(name).is_some_and(is_unharmed))

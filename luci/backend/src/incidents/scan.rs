@@ -39,6 +39,8 @@ pub(super) struct Scan {
     pub(super) deleted: BTreeSet<String>,
     /// When an operator last asked to fence a node. The event does not name the node.
     fence_asked: Option<i64>,
+    /// An operator is stopping the cluster on all nodes, so a service that finds no node has not failed.
+    is_stopping: bool,
 }
 
 /// A node that failed, or the cluster without quorum.
@@ -134,6 +136,11 @@ fn failure_in(event: &Event) -> Text {
 impl Scan {
     /// Follows one event. Events come in the order of their times.
     pub(super) fn read(&mut self, event: &Event) {
+        self.is_stopping = match event.kind.as_str() {
+            "node-left" if event.subject_kind == "cluster" => true,
+            "cluster-formed" | "node-joined" | "service-starting" => false,
+            _ => self.is_stopping,
+        };
         match event.subject_kind.as_str() {
             _ if !event_kinds::tells_of_outages(&event.kind) => {}
             "service" => self.service(event),
@@ -390,7 +397,7 @@ impl Scan {
                 self.owners.remove(service);
                 if event.is_intended() {
                     self.end(event, Phase::Disabled);
-                } else if event.severity == "error" || self.open(service).is_some() {
+                } else if (event.severity == "error" && !self.is_stopping) || self.open(service).is_some() {
                     self.fail_move(service);
                     self.fail(event).given_up = Some(event.at);
                 }

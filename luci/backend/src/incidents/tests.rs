@@ -644,6 +644,25 @@ fn blackout_that_luci_has_missed_begins_with_the_last_record_of_a_node() {
 }
 
 #[test]
+fn restart_of_the_cluster_without_a_reboot_is_no_blackout() {
+    let back = status_of_n1(90_000, Some("a"), Some(json!({ "last_transition": 80_000 })));
+    assert_eq!(gap_since_10_s(true).blackout_in(&back, true), None);
+}
+
+#[test]
+fn database_that_finds_no_node_while_the_cluster_stops_has_not_failed() {
+    for (stop, outages) in [("1000 - node-left The cluster is stopping on all nodes", 0), ("", 1)] {
+        let mut all = events(&format!(
+            "{stop}
+            1100 service:db service-stopping Stopping service service:db on n2
+            1500 service:db service-stopped Service service:db is stopped"
+        ));
+        all[0].severity = "error".into();
+        assert_eq!(told(&all, None, 30_000).len(), outages);
+    }
+}
+
+#[test]
 fn blackout_is_withdrawn_if_the_service_has_kept_running() {
     let fact = gap_since_10_s(true).blackout_in(&status_of_n1(30_000, None, None), true).unwrap();
     let found =

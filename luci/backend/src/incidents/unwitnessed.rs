@@ -18,7 +18,7 @@ const WAIT_MS_MAX: i64 = 20_000;
 /// The services that are down, and that the cluster is not recovering.
 pub fn stuck_services(status: &ClusterStatus) -> impl Iterator<Item = &ServiceStatus> {
     let is_stuck = |service: &&ServiceStatus| {
-        let is_wanted = !service.reason.is_intended() && service.reason != Reason::New;
+        let is_wanted = !service.reason.is_intended() && (service.frozen || service.reason != Reason::New);
         matches!(service.state, ServiceState::Stopped | ServiceState::Failed) && is_wanted && is_down(service)
     };
     status.services.iter().filter(|_| status.phase == Phase::Member).filter(is_stuck)

@@ -1,6 +1,6 @@
 //! The message about an incident: which services were down, the cause, where they run now, and what to do.
 
-use management::health::Problem;
+use management::health::{Problem, ProblemKind};
 use model::ids::ServiceName;
 use model::rhel6_text::ServiceState;
 use model::status::ClusterStatus;
@@ -51,7 +51,9 @@ impl ClusterLink<'_> {
         if incident.is_drill && incident.until.is_some() {
             return vec!["This was a drill. No action is needed.".to_owned()];
         }
-        let open = problems.iter().filter(|problem| problem.advice.is_some());
+        // luci may not have reached a node again yet. A lasting problem with ricci gets a message of its own.
+        let is_stale = |problem: &Problem| incident.until.is_some() && problem.kind == ProblemKind::Ricci;
+        let open = problems.iter().filter(|problem| problem.advice.is_some() && !is_stale(problem));
         let mut lines: Vec<String> = open.flat_map(|problem| self.problem_lines(problem)).collect();
         for outage in incident.outages.iter().filter(|outage| outage.failure.is_some() && outage.until.is_some()) {
             lines.push(format!("- Remove the cause, or {} can fail again.", bare(&outage.service)));

@@ -70,6 +70,8 @@ pub struct NodeObservation {
     pub usage: Option<Sample>,
     /// When a user asked for a reboot, until the node reports a new boot.
     pub reboot_ordered_at: Option<i64>,
+    /// That reboot has happened, and the cluster software is about to start.
+    pub is_booting_on_order: bool,
 }
 
 impl NodeObservation {
@@ -83,6 +85,7 @@ impl NodeObservation {
             needs_pairing: false,
             usage: None,
             reboot_ordered_at: None,
+            is_booting_on_order: false,
         }
     }
 }

@@ -110,7 +110,12 @@ async fn take(watcher: &Watcher, node: &Node, answer: Result<NodeReport, RicciEr
                 && before.report.as_ref().is_some_and(|old| same_but_uptime(old, &report));
             set(watcher, node, !same, |seen| {
                 let has_rebooted = seen.report.as_ref().is_some_and(|old| old.boot_id != report.boot_id);
-                seen.reboot_ordered_at.take_if(|_| has_rebooted);
+                seen.is_booting_on_order |= has_rebooted && seen.reboot_ordered_at.is_some();
+                // ricci answers before the cluster software has started.
+                if seen.is_booting_on_order && (report.rgmanager.running || !report.rgmanager.enabled_at_boot) {
+                    seen.is_booting_on_order = false;
+                    seen.reboot_ordered_at = None;
+                }
                 seen.report = Some(report.clone());
                 seen.report_at = Some(now);
                 seen.silent_since = None;

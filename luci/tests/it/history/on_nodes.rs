@@ -222,6 +222,8 @@ async fn task_of_a_luci_whose_node_reboots_is_reported_only_if_the_node_stays_aw
         world.evidence = Some(serde_json::from_value(json!({ "tasks": [mark] })).expect("evidence"));
         world.standby.insert("node2".into());
         world.nodes.get_mut("node2").expect("node2").running = false;
+        // One of two nodes has quorum.
+        world.edits.push(crate::fake::StatusEdit(Box::new(|status| status.quorum.quorate = true)));
     });
     stage.browser.wait_for(API, "An interrupted task has left node2 in standby").await;
     let mut reporter = Reporter::default();

@@ -20,7 +20,7 @@ pub fn is_down(status: &ServiceStatus) -> bool {
         ServiceState::Stopped => {
             let blocked = |reason: &Reason| match reason {
                 Reason::Locked => false,
-                Reason::Frozen => !status.reason.is_intended() && status.reason != Reason::New,
+                Reason::Frozen => !status.reason.is_intended(),
                 _ => true,
             };
             status.failure.is_some() || status.waits_for.as_ref().is_some_and(blocked)

@@ -95,7 +95,7 @@ fn frozen_service_is_down_unless_an_operator_has_stopped_it() {
     assert_eq!(summaries(&lost), [(Severity::Error, "db is down")]);
     assert!(matches!(lost.problems[0].remedies[..], [Remedy::Unfreeze { .. }]));
     // As after a power cut of all nodes.
-    assert_eq!(summaries(&problems(json!({ "code": "autostart" }))), [(Severity::Error, "db is down")]);
+    assert_eq!(summaries(&problems(json!({ "code": "new" }))), [(Severity::Error, "db is down")]);
     let stopped = problems(json!({ "code": "requested", "verb": "stop", "origin": "anna" }));
     assert_eq!(summaries(&stopped), [(Severity::Warning, "db is enabled but not available")]);
 }

@@ -171,7 +171,7 @@ async fn ten_outages_keep_their_durations_when_the_token_and_the_number_of_nodes
         let before = until("incidents and downtimes to agree", FAILOVER, agreeing).await?;
 
         let delete = format!("/clusters/{CLUSTER}/nodes/node4/delete");
-        let task = console.submit(&delete, &delete, &[("confirmed", "yes"), ("type-name", "node4")]).await?;
+        let task = console.submit(&delete, &delete, &[("type-name", "node4")]).await?;
         console.see_task_through(&task.path).await?;
         console.change_conf(CLUSTER, "a longer token", |text| text.replace("token=\"2000\"", "token=\"9000\"")).await?;
         let changed = "grep -q 'token: 9000' /etc/corosync/corosync.conf && ! grep node4 /etc/corosync/corosync.conf";

@@ -84,7 +84,10 @@ fn open_incidents(incidents: &[Incident]) -> impl Iterator<Item = &Incident> {
 /// Whether advice that appeared at `since` is missing in the first message of the newest open incident, which may have
 /// said that no action is needed.
 fn follows_first_message(since: i64, incidents: &[Incident]) -> bool {
-    let newest = open_incidents(incidents).map(|incident| incident.from).max();
+    // A blackout becomes known only when a node returns.
+    let known_at =
+        |incident: &Incident| incident.losses.iter().filter_map(|loss| loss.began_by).fold(incident.from, i64::max);
+    let newest = open_incidents(incidents).map(known_at).max();
     newest.is_some_and(|from| since > from + notifications::HOLD_MS)
 }
 
