@@ -130,6 +130,23 @@
   };
 
   showLocalTimes(document.body);
+
+  // The page shows local times, so a time field takes them, too. luci itself reads UTC.
+  for (const input of document.querySelectorAll("input[data-local-time]")) {
+    const zone = zones.formatToParts().find((part) => part.type === "timeZoneName").value;
+    for (const label of input.labels) label.textContent = label.textContent.replace("UTC", zone);
+    const typed = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d(?::\d\d(?:\.\d+)?)?))?(Z?)$/;
+    const read = (zone) => {
+      const [, day, clock = "00:00", utc] = typed.exec(input.value.trim()) ?? [];
+      const at = new Date(`${day}T${clock}${utc || zone}`);
+      return Number.isNaN(at.getTime()) ? null : at;
+    };
+    const given = read("Z");
+    if (given) input.value = new Date(given - given.getTimezoneOffset() * 60000).toISOString().slice(0, 19).replace("T", " ");
+    input.form.addEventListener("formdata", ({ formData }) => {
+      formData.set(input.name, read("")?.toISOString() ?? input.value);
+    });
+  }
   setInterval(() => document.querySelectorAll("time[data-age]").forEach(showAge), 5000);
 
   // A countdown starts from the seconds that luci sent, so the clock of the browser does not matter.

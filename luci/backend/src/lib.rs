@@ -24,5 +24,6 @@ pub mod spawn;
 pub mod tasks;
 pub mod tls;
 pub mod tokens;
+pub mod typed_secrets;
 pub mod url;
 pub mod watcher;

@@ -26,6 +26,7 @@ use schemars::JsonSchema;
 
 use super::api::idempotency;
 use super::api::problem::ApiError;
+use super::layout::conflicts;
 use super::layout::error::PageError;
 use super::manual::topics;
 use super::session::{SESSION_COOKIE, address, browser};
@@ -222,6 +223,10 @@ async fn enter(State(auth): State<AuthState>, params: RawPathParams, mut request
             }
             match (who, key) {
                 (Some(who), Some(key)) => idempotency::once(&auth.app, &who, key, request, next).await,
+                (Some(who), None) if !api && request.method() == Method::POST => {
+                    let cluster = params.iter().find(|(key, _)| *key == "cluster").map_or("", |(_, name)| name);
+                    topics::for_route(auth.path, conflicts::ask(&auth.app, who, cluster, request, next)).await
+                }
                 _ => topics::for_route(auth.path, next.run(request)).await,
             }
         }
@@ -296,7 +301,9 @@ async fn admit(
 
 /// Identifies the user by session, or by token for the API.
 async fn known(app: &App, parts: &Parts, api: bool) -> Result<Principal, PageError> {
-    let next = parts.uri.path_and_query().map_or("/", |path| path.as_str()).to_owned();
+    // After the login, the browser opens this address. That of a form cannot be opened.
+    let page = parts.uri.path_and_query().filter(|_| parts.method == Method::GET);
+    let next = page.map_or("/", |path| path.as_str()).to_owned();
     let address = address(parts);
     let bearer = parts.headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     if let (true, Some(bearer)) = (api, bearer) {

@@ -141,6 +141,7 @@ fn entrance() -> Vec<Route> {
         get("/notifications/{channel}", AccessRule::Luci(ADMINISTRATOR), history::notifications::channel),
         post("/notifications/{channel}", AccessRule::Luci(ADMINISTRATOR), history::notifications::change),
         post("/notifications/{channel}/test", AccessRule::Luci(ADMINISTRATOR), history::notifications::test),
+        get("/notifications/{channel}/remove", AccessRule::Luci(ADMINISTRATOR), history::notifications::removal_form),
         post("/notifications/{channel}/remove", AccessRule::Luci(ADMINISTRATOR), history::notifications::remove),
         post(
             "/notification-messages/{message}/resend",
@@ -156,6 +157,8 @@ fn entrance() -> Vec<Route> {
         post("/users/{name}/second-factor/remove", AccessRule::Luci(ADMINISTRATOR), accounts::factors::remove_of),
         post("/users/{name}/sessions/{session}/end", AccessRule::Luci(ADMINISTRATOR), accounts::users::end_session),
         post("/users/{name}/tokens/{token}/revoke", AccessRule::Luci(ADMINISTRATOR), accounts::users::revoke_token),
+        post("/users/{name}/status", AccessRule::Luci(ADMINISTRATOR), accounts::users::set_disabled),
+        get("/users/{name}/remove", AccessRule::Luci(ADMINISTRATOR), accounts::users::removal_form),
         post("/users/{name}/remove", AccessRule::Luci(ADMINISTRATOR), accounts::users::remove_user),
         get("/account", AccessRule::Account, accounts::preferences::account),
         post("/account/password", AccessRule::Account, accounts::preferences::change_password),
@@ -174,8 +177,8 @@ fn cluster_pages() -> Vec<Route> {
     vec![
         get("/clusters/{cluster}", AccessRule::Cluster(VIEWER), overview::pages::overview),
         get("/clusters/{cluster}/events-stream", AccessRule::Cluster(VIEWER), live::cluster_stream),
-        get("/clusters/{cluster}/remove", AccessRule::Cluster(ADMINISTRATOR), clusters::pages::remove_form),
-        post("/clusters/{cluster}/remove", AccessRule::Cluster(ADMINISTRATOR), clusters::pages::remove),
+        get("/clusters/{cluster}/remove", AccessRule::Cluster(ADMINISTRATOR), clusters::removal::form),
+        post("/clusters/{cluster}/remove", AccessRule::Cluster(ADMINISTRATOR), clusters::removal::remove),
         post("/clusters/{cluster}/lock", AccessRule::Cluster(OPERATOR), services::requests::lock),
         get("/clusters/{cluster}/events", AccessRule::Cluster(VIEWER), history::events::events),
         get("/clusters/{cluster}/events/file", AccessRule::Cluster(VIEWER), history::events::events_file),

@@ -1,6 +1,7 @@
 //! Cookies and forms. A form is accepted only with the CSRF token of the session that `auth` has authenticated.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use axum::extract::{ConnectInfo, FromRequest, FromRequestParts, Request};
 use axum::http::header;
@@ -8,8 +9,10 @@ use axum::http::request::Parts;
 use axum_extra::extract::CookieJar;
 use axum_extra::extract::cookie::{Cookie, SameSite};
 use backend::app::Principal;
+use backend::app::configuration::form_base::{FormBase, SubmittedForm};
 use backend::tokens;
 
+use super::layout::conflicts::ReceivedForm;
 use super::layout::error::PageError;
 use super::layout::forms::Fields;
 use super::state::RouterState;
@@ -47,12 +50,16 @@ impl FromRequest<RouterState> for PostedForm {
 
     async fn from_request(request: Request, state: &RouterState) -> Result<Self, PageError> {
         let (mut parts, body) = request.into_parts();
-        let who = Principal::from_request_parts(&mut parts, state).await?;
+        let mut who = Principal::from_request_parts(&mut parts, state).await?;
+        let received = parts.extensions.get::<ReceivedForm>().cloned().unwrap_or_default();
         let fields = Fields::read(Request::from_parts(parts, body)).await?;
         if who.csrf().is_empty() || !tokens::same(fields.text(TOKEN_FIELD), who.csrf()) {
             tracing::warn!(user = who.name, address = who.address, "a form with a wrong token was refused");
             return Err(PageError::WrongToken);
         }
+        let choices = fields.choices();
+        let fields = received.keep(&state.0, &who, fields)?;
+        who.form = FormBase::parse(fields.text("base")).map(|base| Arc::new(SubmittedForm { base, choices }));
         Ok(Self { who, fields })
     }
 }

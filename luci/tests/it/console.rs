@@ -375,7 +375,7 @@ async fn an_edit_on_an_old_version_is_refused_only_if_it_concerns_what_came_betw
     assert_eq!(browser.post(page, &form("4000")).await.status, StatusCode::SEE_OTHER);
     let answer = browser.post(page, &form("5000")).await;
     assert_eq!(answer.status, StatusCode::UNPROCESSABLE_ENTITY);
-    assert!(answer.text().contains("version 3 by"), "{}", answer.text());
+    assert!(answer.text().contains("Version 3 by"), "{}", answer.text());
     let conf = fake.change(|world| world.nodes["node1"].conf.clone()).expect("conf");
     assert!(conf.contains("\"first\"") && conf.contains("token=\"4000\""), "{conf}");
     assert!(conf.contains("config_version=\"3\""), "{conf}");
@@ -849,14 +849,14 @@ async fn a_node_is_put_in_standby_and_taken_out_again() {
     let page = "/clusters/alpha/nodes/node1";
     browser.wait_for(page, "data-test=\"standby\"").await;
     let unasked = browser.submit(page, &format!("{page}/standby"), &[]).await;
-    assert_eq!(unasked.location.as_deref(), Some("/clusters/alpha/nodes/node1/standby"), "it is asked for first");
+    assert!(unasked.hidden("confirmed").is_some(), "it is asked for first");
     assert!(fake.change(|world| world.standby.is_empty()));
     let asked = browser.submit(&format!("{page}/standby"), &format!("{page}/standby"), &[("confirmed", "yes")]).await;
     assert_eq!(asked.status, StatusCode::SEE_OTHER, "{}", asked.text());
     let shown = browser.wait_for(page, "in standby: runs no services").await;
     assert!(shown.body.contains("data-test=\"unstandby\"") && !shown.body.contains("data-test=\"standby\""));
     let end = format!("{page}/unstandby");
-    assert_eq!(browser.submit(page, &end, &[]).await.location.as_deref(), Some(end.as_str()), "services return");
+    assert!(browser.submit(page, &end, &[]).await.hidden("confirmed").is_some(), "services return");
     assert!(fake.change(|world| !world.standby.is_empty()));
     browser.submit(&end, &end, &[("confirmed", "yes")]).await;
     browser.wait_for(page, "data-test=\"standby\"").await;
@@ -872,11 +872,7 @@ async fn a_whole_cluster_is_stopped_after_a_question_and_started_again() {
     assert_eq!(whole.matches("name=\"node\" value=").count(), 3, "it names every node: {whole}");
     let fields = [("order", "leave"), ("node", "node1"), ("node", "node2"), ("node", "node3")];
     let question = browser.submit(page, &format!("{page}-order"), &fields).await;
-    assert!(
-        question.text().contains("Without quorum on the remaining nodes, all services stop"),
-        "{}",
-        question.text()
-    );
+    assert!(question.text().contains("Stop alpha This stops all services"), "{}", question.text());
     let mut sure = fields.to_vec();
     sure.push(("confirmed", "yes"));
     browser.submit(page, &format!("{page}-order"), &sure).await;

@@ -3,6 +3,7 @@
 
 use crate::fake::{Fake, FakeNode, PASSWORD};
 use crate::support::console::{Answer, Browser, TestApp};
+use crate::support::forms::Form;
 use axum::http::StatusCode;
 use backend::repo::accounts::users::Role;
 use backend::repo::configuration::versions::{ConfOrigin, StoredConf};
@@ -318,13 +319,13 @@ async fn several_services_and_nodes_are_asked_at_once_and_each_answer_is_told() 
     let fields = [("verb", "disable"), ("service", "service:web"), ("service", "service:mail")];
     done(&mut anna, page, "/clusters/alpha/services-request", &fields).await;
     let told = anna.get(page).await.text();
-    assert!(told.contains("disable web, mail: in progress"), "{told}");
+    assert!(told.contains("Disable web, mail: in progress"), "{told}");
     assert_eq!(fake.change(|world| world.requests.len()), 2);
 
     let page = "/clusters/alpha/nodes";
     let fields = [("order", "leave"), ("node", "node1"), ("node", "node2")];
     let question = anna.submit(page, "/clusters/alpha/nodes-order", &fields).await;
-    assert!(question.text().contains("Leave cluster node1, node2"), "{}", question.text());
+    assert!(question.text().contains("Stop alpha"), "{}", question.text());
     assert!(fake.change(|world| world.nodes.values().all(|node| node.running)), "before the answer");
     let mut fields = fields.to_vec();
     fields.push(("confirmed", "yes"));
@@ -334,7 +335,7 @@ async fn several_services_and_nodes_are_asked_at_once_and_each_answer_is_told() 
 }
 
 #[tokio::test]
-async fn an_edit_of_the_text_is_moved_onto_a_newer_version_or_says_where_it_cannot_be() {
+async fn an_edit_of_the_text_is_moved_onto_a_newer_version_or_shows_its_conflict() {
     let (luci, fake, _nodes, mut anna) = stage().await;
     add_service(&mut anna, "web").await;
     add_service(&mut anna, "mail").await;
@@ -353,7 +354,7 @@ async fn an_edit_of_the_text_is_moved_onto_a_newer_version_or_says_where_it_cann
     let conf = conf_of(&fake, "node1");
     assert!(conf.contains("exclusive=\"1\"") && conf.contains("name=\"east\""), "both are kept: {conf}");
 
-    // A conflict on the same line overwrites nothing, and its location is reported.
+    // A conflict overwrites nothing, and both values are shown.
     begin(&mut anna).await;
     let mine = conf_of(&fake, "node1").replace("exclusive=\"1\"", "exclusive=\"2\"");
     done(&mut anna, text, text, &[("text", &mine), ("message", "mail alone")]).await;
@@ -361,8 +362,7 @@ async fn an_edit_of_the_text_is_moved_onto_a_newer_version_or_says_where_it_cann
     done(&mut bert, mail, &format!("{mail}/edit"), &[("autostart", "on"), ("recovery", "disable")]).await;
     let refused = anna.submit(DRAFT, "/clusters/alpha/draft/move", &[]).await;
     assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY);
-    assert!(refused.text().contains("conflicts with version"), "{}", refused.text());
-    assert!(refused.text().contains("near line"), "{}", refused.text());
+    assert!(refused.text().contains("service mail: exclusive 1 → 2"), "{}", refused.text());
     assert!(conf_of(&fake, "node1").contains("recovery=\"disable\""), "theirs is kept");
     assert!(anna.get(DRAFT).await.text().contains("mail alone"), "mine is kept");
 }
@@ -396,15 +396,9 @@ async fn two_administrators_edit_the_same_service_and_neither_loses_anything_unt
     assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY);
     let conf = conf_of(&fake, "node1");
     assert!(conf.contains("max_restarts=\"3\"") && !conf.contains("recovery=\"disable\""), "bert's stands: {conf}");
-    // Anna sees whose change came first, and her input is preserved.
-    assert!(refused.text().contains("by bert (properties of web changed)"), "{}", refused.text());
-    let entered =
-        refused.body.split("data-test=\"entered\"").nth(1).expect("what she entered").split("</section>").next();
-    let entered = entered.expect("its end");
-    assert!(entered.contains("<code>recovery</code>: disable"), "{entered}");
-    // The other fields now have bert's values, so submitting her change reverts nothing.
-    assert!(refused.body.contains("name=\"max_restarts\" value=\"3\""), "{}", refused.body);
-    set_recovery(&mut anna, "disable", "3").await;
+    assert!(refused.text().contains("by bert: properties of web changed"), "{}", refused.text());
+    // Her form has shown no limit of restarts, but she has not changed it.
+    Form::with(&refused, "kept-form").set("keep-0", "mine").send(&mut anna).await;
     let conf = conf_of(&fake, "node1");
     assert!(conf.contains("recovery=\"disable\"") && conf.contains("max_restarts=\"3\""), "{conf}");
 }
@@ -429,31 +423,18 @@ async fn add_devices(browser: &mut Browser, fake: &Fake) {
 }
 
 #[tokio::test]
-async fn text_is_not_saved_over_a_draft_that_has_changed_since_the_editor_was_opened() {
+async fn text_does_not_undo_a_change_of_the_draft_since_the_editor_was_opened() {
     let (_luci, fake, _nodes, mut anna) = stage().await;
     add_devices(&mut anna, &fake).await;
     begin(&mut anna).await;
-    let editor = "/clusters/alpha/configure/text";
-    let opened = anna.get(editor).await;
-    let text = text_of(&opened);
-    let hidden = |name: &str| opened.hidden(name).expect("a field of the form");
-    let (csrf, base, digest) = (hidden("csrf"), hidden("base"), hidden("digest"));
+    let opened = anna.get("/clusters/alpha/configure/text").await;
     // In another tab.
     let device = "/clusters/alpha/fence-devices/bmc1";
     done(&mut anna, device, &format!("{device}/delete"), &[]).await;
 
-    let mut fields = vec![("csrf", csrf.as_str()), ("base", &base), ("text", &text), ("digest", &digest)];
-    let refused = anna.post(editor, &fields).await;
-    assert_eq!(refused.status, StatusCode::UNPROCESSABLE_ENTITY);
-    assert!(refused.text().contains("your draft has changed since you opened this page"), "{}", refused.text());
-    // Even without the digest, no password goes to another device.
-    fields.pop();
-    let refused = anna.post(editor, &fields).await;
-    assert!(
-        refused.text().contains("[secret bmc1.passwd] is not a valid password placeholder here"),
-        "{}",
-        refused.text()
-    );
+    let text = text_of(&opened).replace("</cluster>", "<fence_daemon post_fail_delay=\"4\"/></cluster>");
+    Form::with(&opened, "text").set("text", &text).send(&mut anna).await;
+    assert!(anna.get(DRAFT).await.text().contains("post fail delay (s) 0 → 4"));
     done(&mut anna, DRAFT, "/clusters/alpha/draft/apply", &[]).await;
     let conf = conf_of(&fake, "node1");
     assert!(!conf.contains("bmc1") && conf.contains("geheim-2") && !conf.contains("[secret"), "{conf}");

@@ -71,9 +71,13 @@ async fn page_links_to_its_own_section() {
 async fn search_puts_the_guide_for_a_job_first_and_keeps_the_query_as_text() {
     let luci = TestApp::new().await;
     let mut browser = viewer(&luci).await;
-    for (query, guide) in
-        [("Replace+a+dead+node%3F", "replace-a-node"), ("LDAP", "ldap"), ("%22cron+job%22", "cron-job")]
-    {
+    for (query, guide) in [
+        ("Replace+a+dead+node%3F", "replace-a-node"),
+        ("LDAP", "ldap"),
+        ("%22cron+job%22", "cron-job"),
+        ("fencing", "fencing"),
+        ("2fa", "console-accounts"),
+    ] {
         let links = attributes(&browser.get(&format!("/manual?q={query}")).await.body, "href");
         let first = links.iter().find(|link| link.starts_with("/manual/")).expect("a hit");
         assert!(first.starts_with(&format!("/manual/docs/guides/{guide}.md#")), "{query}: {first}");

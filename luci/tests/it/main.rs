@@ -6,6 +6,7 @@ mod api;
 mod browser;
 mod clusters;
 mod commands;
+mod concurrent;
 mod console;
 mod demo;
 mod drafts;

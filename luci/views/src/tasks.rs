@@ -18,6 +18,7 @@ use procedures::clusters::join;
 use procedures::{Plan, templates};
 
 use super::components::badge::{self, Badge};
+use super::components::confirm;
 use super::components::form_errors::FormErrors;
 use super::components::node_row::NodeRowForm;
 use super::resources::service_type;
@@ -164,7 +165,12 @@ impl TaskPanel {
         let plan = outline(task);
         Self {
             id: task.id.clone(),
-            title: title(task, cluster),
+            title: match (task.kind, nodes, cluster) {
+                (TaskKind::AddNode, [Node { name: node, .. }], Some(cluster)) => {
+                    sentence!("Adding {node} to {cluster}", node, cluster).into()
+                }
+                _ => title(task, cluster),
+            },
             badge: badge::task(task.state),
             kind: task.kind,
             state: task.state,
@@ -190,6 +196,12 @@ impl TaskPanel {
             can_hand_back: take_over::can_hand_back(task, steps),
             next: None,
         }
+    }
+
+    /// Identifies what a confirmation is about.
+    pub fn digest(&self) -> String {
+        let texts = self.nodes.iter().map(|node| &node.host).chain([&self.outcome]);
+        confirm::digest(texts, self.nodes.iter().filter_map(|node| node.fingerprint.as_deref()))
     }
 
     pub fn waits_for_confirmation(&self) -> bool {

@@ -16,6 +16,7 @@ pub mod fence_tests;
 pub mod folders;
 pub mod runner;
 mod saved;
+pub mod secrets;
 mod steps;
 pub mod take_over;
 pub mod templates;

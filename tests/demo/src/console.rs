@@ -57,7 +57,7 @@ impl Console {
             bail!("{form_path} was answered {}:\n{}", form.status, text_of(&form.html));
         }
         let mut all: Vec<(String, String)> = Vec::new();
-        for hidden in ["csrf", "token", "base", "next"] {
+        for hidden in ["csrf", "token", "base", "next", "confirmed", "theirs"] {
             all.extend(form.hidden(hidden).map(|value| (hidden.to_owned(), value)));
         }
         all.extend(fields.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));

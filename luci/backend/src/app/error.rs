@@ -5,6 +5,7 @@ use model::sentence;
 use model::sentence::Text;
 use procedures::runner::entries::FieldError;
 
+use super::configuration::conflicts::ConcurrentChanges;
 use crate::repo::RepoError;
 use crate::repo::accounts::users::Role;
 use crate::ricci_client::RicciError;
@@ -31,6 +32,9 @@ pub enum AppError {
     /// A concurrent change, or an operation that is not allowed in the current state.
     #[error("{0}")]
     Conflict(Text),
+    /// Somebody else has changed the same objects since the form was opened.
+    #[error("{}", self.text())]
+    EditConflict(Box<ConcurrentChanges>),
     /// The resulting configuration would be invalid.
     #[error("the configuration is not valid")]
     Findings(Vec<Finding>),
@@ -70,6 +74,7 @@ impl AppError {
             Self::NoSuch { what, name } => sentence!("{what} {name} not found", what, name).into(),
             Self::Invalid { fields } => Text::clauses(fields.iter().map(|field| field.text.clone())),
             Self::Conflict(text) | Self::Unreachable(text) | Self::TooMany(text) => text.clone(),
+            Self::EditConflict(_) => "the configuration has changed since you opened this page".into(),
             Self::Ricci(error) => error.text(),
             Self::LimitedToken | Self::Findings(_) | Self::Repo(_) | Self::Internal(_) => self.to_string().into(),
         }

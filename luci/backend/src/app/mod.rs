@@ -70,6 +70,8 @@ pub struct App {
     pub(crate) leases: Arc<OwnLeases>,
     /// Held from the search for a duplicate until the new task is stored.
     pub(crate) starting: Arc<tokio::sync::Mutex<()>>,
+    /// Held from the search for another node with the same certificate until that certificate is stored.
+    pub(crate) contacting: Arc<tokio::sync::Mutex<()>>,
     pub(crate) logins: Arc<LoginLimits>,
     pub(crate) pending: Pending,
     /// Verifies system passwords; `None` if PAM login is disabled.
@@ -80,6 +82,7 @@ pub struct App {
     pub(crate) bundling: Arc<tokio::sync::Mutex<()>>,
     pub(crate) conf_lock: Arc<ConfLocks>,
     pub(crate) conf_cache: Arc<configuration::conf_cache::ConfCache>,
+    pub(crate) shown_drafts: Arc<memory::shown_drafts::ShownDrafts>,
     pub(crate) survival_cache: Arc<SurvivalCache>,
     pub(crate) known_storage: Arc<KnownStorage>,
     /// Key for the hashes that identify repeated requests.
@@ -110,6 +113,7 @@ impl App {
             woken: RunQueue::default(),
             leases: Arc::default(),
             starting: Arc::default(),
+            contacting: Arc::default(),
             logins: Arc::new(LoginLimits::new()),
             pending: Pending::default(),
             pam: None,
@@ -117,6 +121,7 @@ impl App {
             bundling: Arc::default(),
             conf_lock: Arc::default(),
             conf_cache: Arc::default(),
+            shown_drafts: Arc::default(),
             survival_cache: Arc::default(),
             known_storage: Arc::default(),
             recent_events: Arc::default(),

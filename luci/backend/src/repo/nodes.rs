@@ -29,7 +29,7 @@ pub struct Node {
 }
 
 /// A node to add.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct NewNode {
     pub name: NodeName,
     pub host: String,
@@ -148,6 +148,18 @@ impl Repo {
 
     pub async fn set_paired(&self, id: NodeRow, at: i64) -> Result<()> {
         self.query("UPDATE nodes SET paired_at = $2 WHERE id = $1").bind(id).bind(at).execute(&self.pool).await?;
+        Ok(())
+    }
+
+    /// Replaces the address and the certificate of a node in one step, so that it is never unpaired.
+    pub async fn set_endpoint(&self, node: &Node) -> Result<()> {
+        self.query("UPDATE nodes SET host = $2, port = $3, fingerprint = $4 WHERE id = $1")
+            .bind(node.id)
+            .bind(&node.host)
+            .bind(i64::from(node.port))
+            .bind(node.fingerprint.as_deref())
+            .execute(&self.pool)
+            .await?;
         Ok(())
     }
 

@@ -19,6 +19,9 @@ use crate::http::session::{AnonymousSession, EntryPosted, PostedForm, SESSION_CO
 pub(in crate::http) struct RedirectQuery {
     #[serde(default)]
     next: String,
+    /// The user has just changed the password.
+    #[serde(default)]
+    changed: bool,
 }
 
 /// Accepts only paths on this server, to prevent open redirects after login.
@@ -38,6 +41,7 @@ pub(in crate::http) async fn login_form(
         next: local(&next.next).to_owned(),
         name: String::new(),
         error: None,
+        has_new_password: next.changed,
         fresh: !app.repo.has_users().await?,
     };
     Ok((entry.jar, render(&page)?).into_response())
@@ -56,12 +60,17 @@ pub(in crate::http) async fn login(State(app): State<App>, posted: EntryPosted) 
         }
         Err(AppError::Invalid { fields }) => {
             let error = fields.into_iter().next().map(|field| field.text);
-            render_refused(&LoginPage { csrf: token, next, name, error, fresh: false })
+            render_refused(&LoginPage { csrf: token, next, name, error, fresh: false, has_new_password: false })
         }
         // The system password could not be verified. The user is not logged in, so the message includes the cause.
-        Err(AppError::Unreachable(text)) => {
-            render_refused(&LoginPage { csrf: token, next, name, error: Some(text), fresh: false })
-        }
+        Err(AppError::Unreachable(text)) => render_refused(&LoginPage {
+            csrf: token,
+            next,
+            name,
+            error: Some(text),
+            fresh: false,
+            has_new_password: false,
+        }),
         Err(error) => Err(error.into()),
     }
 }
@@ -83,7 +92,14 @@ pub(in crate::http) async fn login_code(
             render_refused(&LoginCodePage { csrf: token, next, error })
         }
         Err(AppError::Conflict(text)) => {
-            let page = LoginPage { csrf: token, next, name: String::new(), error: Some(text), fresh: false };
+            let page = LoginPage {
+                csrf: token,
+                next,
+                name: String::new(),
+                error: Some(text),
+                fresh: false,
+                has_new_password: false,
+            };
             render_refused(&page)
         }
         Err(error) => Err(error.into()),

@@ -58,8 +58,11 @@ async fn respond_here(app: &App, who: Principal, next: Result<NextPage, AppError
 pub(in crate::http) async fn change_password(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
     let old = fields.raw("old").to_owned();
     let new = fields.raw("password").to_owned();
+    if new != fields.raw("again") {
+        return respond_here(&app, who, Err(AppError::field("again", "the passwords do not match"))).await;
+    }
     // All sessions are logged out, including this one.
-    let next = app.change_password(&who, old, new).await.map(|()| NextPage::Page("/login".into()));
+    let next = app.change_password(&who, old, new).await.map(|()| NextPage::Page("/login?changed=true".into()));
     respond_here(&app, who, next).await
 }
 

@@ -1,5 +1,6 @@
 //! Administration of accounts: roles, sessions and tokens.
 
+use crate::http::layout::confirmation::unconfirmed;
 use axum::extract::{Path, State};
 use backend::app::accounts::users::Roles;
 use backend::app::{App, Principal};
@@ -8,9 +9,10 @@ use backend::repo::accounts::users::{LoginMethod, Role};
 use backend::url::part;
 use model::conf::services::tags;
 use model::sentence;
-use model::sentence::Sentence;
+use model::sentence::{Sentence, Text};
 use views::accounts::sessions::{SessionLine, TokenRow};
 use views::accounts::users::{ClusterRole, NewUserForm, UserPage};
+use views::components::confirm::ConfirmPage;
 use views::components::form_errors::FormErrors;
 
 use super::users_panel::users_page;
@@ -50,6 +52,7 @@ async fn user_page(app: &App, who: Principal, name: &str, errors: FormErrors) ->
     let tokens = app.repo.api_tokens_of(user.id).await?;
     Ok(UserPage {
         own: user.id == who.id,
+        is_disabled: user.is_disabled,
         pam: user.login == LoginMethod::Pam,
         factor_since: app.repo.factor(user.id).await?.map(|factor| views::time(factor.totp_since)),
         everywhere: user.everywhere,
@@ -133,11 +136,43 @@ pub(in crate::http) async fn revoke_token(
     done(&app, who, &name, result, sentence!("token of {name} revoked", name)).await
 }
 
+pub(in crate::http) async fn set_disabled(
+    State(app): State<App>,
+    Path(name): Path<String>,
+    PostedForm { who, fields }: PostedForm,
+) -> Page {
+    let is_disabled = fields.checked("disable");
+    let result = app.set_disabled(&who, &name, is_disabled).await;
+    let text =
+        if is_disabled { sentence!("{name} is disabled", name) } else { sentence!("{name} can log in again", name) };
+    done(&app, who, &name, result, text).await
+}
+
+async fn removal_page(app: &App, who: Principal, name: &str) -> Result<ConfirmPage, PageError> {
+    let user = app.account(name).await?;
+    let heading = Text::from(sentence!("Remove the account {name}", name = user.name));
+    let mut paragraphs: Vec<Text> =
+        vec!["This deletes the account with its roles and drafts. To block it for a while, disable it instead.".into()];
+    let names = Vec::from_iter(app.repo.api_tokens_of(user.id).await?.into_iter().map(|token| token.name)).join(", ");
+    paragraphs.extend((!names.is_empty()).then(|| sentence!("These API tokens stop working: {names}.", names).into()));
+    let back = format!("/users/{}", part(name));
+    let shell = shell(app, who, &heading, "users").await?;
+    let page = ConfirmPage::new(shell, heading, paragraphs, format!("{back}/remove"), back);
+    Ok(ConfirmPage { hidden: vec![("created".into(), user.created_at.to_string())], ..page })
+}
+
+pub(in crate::http) async fn removal_form(State(app): State<App>, who: Principal, Path(name): Path<String>) -> Page {
+    render(&removal_page(&app, who, &name).await?)
+}
+
 pub(in crate::http) async fn remove_user(
     State(app): State<App>,
     Path(name): Path<String>,
-    PostedForm { who, .. }: PostedForm,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
+    if let Some(question) = unconfirmed(removal_page(&app, who.clone(), &name).await?, &fields) {
+        return question;
+    }
     app.remove_user(&who, &name).await?;
     go(&app, &who, "/users", "ok", sentence!("{name} was removed", name)).await
 }

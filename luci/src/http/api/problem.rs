@@ -78,7 +78,7 @@ fn code(error: &AppError) -> &'static str {
         AppError::NoSuch { .. } => "not-found",
         AppError::Invalid { .. } => "invalid",
         AppError::Findings(_) => "findings",
-        AppError::Conflict(_) => "conflict",
+        AppError::Conflict(_) | AppError::EditConflict(_) => "conflict",
         AppError::TooMany(_) => "too-many",
         AppError::Unreachable(_) => "unreachable",
         AppError::Ricci(RicciError::Problem { .. }) => "node-refused",

@@ -115,7 +115,10 @@ async fn body(app: &App, task: Task) -> ApiResult<TaskBody> {
     let mut steps = Vec::new();
     for step in app.repo.steps(&task.id).await? {
         if let std::collections::btree_map::Entry::Vacant(place) = nodes.entry(step.node) {
-            place.insert(app.repo.node(step.node).await?);
+            place.insert(match app.repo.node(step.node).await? {
+                Some(node) => Some(app.node_of_task(&task, node).await?),
+                None => None,
+            });
         }
         let node = nodes.get(&step.node).and_then(Option::as_ref);
         steps.push(StepBody {

@@ -1,5 +1,7 @@
 //! Destroy a cluster, after its name was typed.
 
+use super::removal::deleted_too;
+use crate::http::layout::confirmation::unconfirmed;
 use axum::extract::State;
 use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
@@ -24,6 +26,7 @@ async fn page(app: &App, who: Principal, cluster: &Cluster, errors: FormErrors) 
              is not touched. This cannot be undone."
             .into(),
     ];
+    paragraphs.extend(app.dependents(cluster).await?.iter().map(deleted_too));
     let status = snapshot(app, cluster).status;
     let services = status.iter().flat_map(|status| &status.services);
     let running: Vec<&str> = services.filter(|it| !it.running_on().is_empty()).map(|it| it.name.bare()).collect();
@@ -37,9 +40,10 @@ async fn page(app: &App, who: Principal, cluster: &Cluster, errors: FormErrors) 
         paragraphs,
         action: at(cluster, "/destroy"),
         danger: true,
+        way_on: None,
         type_name: Some(cluster.name.clone()),
         base: None,
-        hidden: Vec::new(),
+        hidden: vec![("id".into(), cluster.id.to_string())],
         commands: nodes
             .iter()
             .take(1)
@@ -59,6 +63,9 @@ pub(in crate::http) async fn destroy(
     cluster: Cluster,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
+    if let Some(question) = unconfirmed(page(&app, who.clone(), &cluster, FormErrors::default()).await?, &fields) {
+        return question;
+    }
     let next = app.destroy_cluster(&who, &cluster, fields.text("type-name")).await.map(|task| NextPage::task(&task));
     respond(&app, who, next, |who, errors| page(&app, who, &cluster, errors)).await
 }

@@ -10,5 +10,6 @@ pub(super) mod network_work;
 pub(super) mod pages;
 pub(super) mod panels;
 pub(super) mod power_off;
+pub(super) mod removal;
 pub(super) mod tags;
 pub(super) mod witness;

@@ -1,5 +1,7 @@
-//! The list of clusters, with bulk actions; create, add and remove a cluster.
+//! The list of clusters, with bulk actions; create and add a cluster.
 
+use crate::http::layout::confirmation::unconfirmed;
+use crate::http::nodes::actions::{STOPS_CLUSTER, progress};
 use axum::extract::{Query, State};
 use axum::response::Redirect;
 use backend::app::accounts::access::check_role;
@@ -7,7 +9,6 @@ use backend::app::clusters::setup::{Setup, Timeouts};
 use backend::app::nodes::actions::NodeOrder;
 use backend::app::{App, AppError, Principal};
 use backend::repo::accounts::users::Role;
-use backend::repo::clusters::Cluster;
 use backend::url::encode;
 use futures_util::future::join_all;
 use model::sentence;
@@ -20,7 +21,7 @@ use views::components::node_row::NodeRowForm;
 use super::panels::{ClustersQuery, clusters_panel};
 use crate::http::layout::error::PageError;
 use crate::http::layout::forms::Fields;
-use crate::http::layout::page::{Page, at, go, render, render_refused, shell};
+use crate::http::layout::page::{Page, go, render, shell};
 use crate::http::layout::submit::{NextPage, respond};
 use crate::http::lists::bulk::{Tally, chosen};
 use crate::http::session::PostedForm;
@@ -110,55 +111,6 @@ pub(in crate::http) async fn add(State(app): State<App>, PostedForm { who, field
     respond(&app, who, next, form).await
 }
 
-async fn remove_page(
-    app: &App,
-    who: Principal,
-    cluster: &Cluster,
-    error: Option<Text>,
-) -> Result<ConfirmPage, PageError> {
-    let name = &cluster.name;
-    Ok(ConfirmPage {
-        shell: shell(app, who, "Remove cluster", "clusters").await?,
-        heading: sentence!("Remove {name} from luci", name).into(),
-        paragraphs: vec![
-            sentence!("Deletes luci's records of {name}: its configuration history, events and requests.", name).into(),
-            "The cluster keeps running. You can add it again later.".into(),
-        ],
-        action: at(cluster, "/remove"),
-        button: sentence!("Remove {name} from luci", name).into(),
-        danger: true,
-        type_name: Some(name.to_owned()),
-        base: None,
-        hidden: Vec::new(),
-        commands: Vec::new(),
-        back: "/clusters".into(),
-        error,
-    })
-}
-
-pub(in crate::http) async fn remove_form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
-    render(&remove_page(&app, who, &cluster, None).await?)
-}
-
-pub(in crate::http) async fn remove(
-    State(app): State<App>,
-    cluster: Cluster,
-    PostedForm { who, fields }: PostedForm,
-) -> Page {
-    if let error @ Some(_) = fields.name_error(&cluster.name) {
-        return render_refused(&remove_page(&app, who, &cluster, error).await?);
-    }
-    app.remove_cluster(&who, &cluster).await?;
-    go(
-        &app,
-        &who,
-        "/clusters",
-        "ok",
-        sentence!("{cluster} was removed from luci. The cluster keeps running", cluster = cluster.name),
-    )
-    .await
-}
-
 /// Starts or stops a cluster by sending the action to each of its nodes. The error lists the nodes that did not accept
 /// it.
 async fn order_cluster(app: &App, who: &Principal, name: &str, order: NodeOrder) -> Result<(), Text> {
@@ -166,8 +118,8 @@ async fn order_cluster(app: &App, who: &Principal, name: &str, order: NodeOrder)
         let cluster = app.cluster(name).await?;
         check_role(who.access.on(cluster.id), Role::Operator)?;
         let nodes = app.repo.nodes_of(cluster.id).await?;
-        let orders = nodes.iter().map(|node| app.order_node(who, &cluster, node.name.as_str(), order));
-        let results = join_all(orders).await;
+        let names = Vec::from_iter(nodes.iter().map(|node| node.name.to_string()));
+        let results = app.order_nodes(who, &cluster, &names, order).await?;
         let refused: Vec<Text> = nodes
             .iter()
             .zip(results)
@@ -191,7 +143,7 @@ pub(in crate::http) async fn order_clusters(State(app): State<App>, PostedForm {
         "stop" => NodeOrder::Leave,
         _ => return Err(PageError::NoSuchPage),
     };
-    if order == NodeOrder::Leave && !fields.checked("confirmed") {
+    if order == NodeOrder::Leave {
         let heading = Text::from(sentence!("Stop {clusters}", clusters = clusters.join(", ")));
         let mut commands = Vec::new();
         for name in &clusters {
@@ -202,18 +154,15 @@ pub(in crate::http) async fn order_clusters(State(app): State<App>, PostedForm {
                 first.map(|node| management::formats::commands::line(["ccs", "-h", node.name.as_str(), "--stopall"])),
             );
         }
-        return render(&ConfirmPage {
+        let page = ConfirmPage {
             commands,
-            shell: shell(&app, who, "Manage clusters", "clusters").await?,
-            paragraphs: vec![
-                "This stops all services and the cluster software on every node, and disables the cluster software at \
-                    boot."
-                    .into(),
-            ],
+            shell: shell(&app, who.clone(), "Manage clusters", "clusters").await?,
+            paragraphs: vec![STOPS_CLUSTER.into()],
             action: "/clusters-order".into(),
             button: heading.clone(),
             heading,
             danger: true,
+            way_on: None,
             type_name: None,
             base: None,
             hidden: std::iter::once(("order".to_owned(), "stop".to_owned()))
@@ -221,13 +170,16 @@ pub(in crate::http) async fn order_clusters(State(app): State<App>, PostedForm {
                 .collect(),
             back: "/clusters".into(),
             error: None,
-        });
+        };
+        if let Some(question) = unconfirmed(page, &fields) {
+            return question;
+        }
     }
     let results = join_all(clusters.iter().map(|cluster| order_cluster(&app, &who, cluster, order))).await;
     let mut tally = Tally::default();
     for (cluster, result) in clusters.iter().zip(results) {
         tally.add(cluster.clone(), result);
     }
-    let (kind, text) = tally.told(if order == NodeOrder::Join { "start" } else { "stop" });
+    let (kind, text) = tally.report(|names| progress(order, names));
     go(&app, &who, "/clusters", kind, text).await
 }

@@ -1,5 +1,6 @@
 //! Powering the whole cluster off, with its confirmation.
 
+use crate::http::layout::confirmation::unconfirmed;
 use axum::extract::State;
 use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
@@ -10,12 +11,12 @@ use views::components::confirm::ConfirmPage;
 
 use crate::http::health::predictions_panel::spoken;
 use crate::http::layout::error::PageError;
-use crate::http::layout::page::{Page, at, form_shell, go, render, render_refused};
+use crate::http::layout::page::{Page, at, form_shell, go, render};
 use crate::http::lists::bulk::Tally;
 use crate::http::session::PostedForm;
 
 /// A power-off that would be refused shows the reason instead of its button.
-async fn page(app: &App, who: Principal, cluster: &Cluster, error: Option<Text>) -> Result<ConfirmPage, PageError> {
+async fn page(app: &App, who: Principal, cluster: &Cluster) -> Result<ConfirmPage, PageError> {
     let heading = Text::from(sentence!("Power off {name}", name = cluster.name));
     let mut page = ConfirmPage {
         shell: form_shell(app, who, cluster, &heading, "nodes").await?,
@@ -29,12 +30,13 @@ async fn page(app: &App, who: Principal, cluster: &Cluster, error: Option<Text>)
         ],
         action: at(cluster, "/power-off"),
         danger: true,
+        way_on: None,
         type_name: Some(cluster.name.clone()),
         base: None,
         hidden: Vec::new(),
         commands: Vec::new(),
         back: at(cluster, "/nodes"),
-        error,
+        error: None,
     };
     let review = match spoken(Box::pin(app.review_power_off(cluster)).await)? {
         Ok(review) => review,
@@ -47,7 +49,7 @@ async fn page(app: &App, who: Principal, cluster: &Cluster, error: Option<Text>)
 }
 
 pub(in crate::http) async fn form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
-    render(&page(&app, who, &cluster, None).await?)
+    render(&page(&app, who, &cluster).await?)
 }
 
 pub(in crate::http) async fn power_off(
@@ -55,8 +57,8 @@ pub(in crate::http) async fn power_off(
     cluster: Cluster,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    if let error @ Some(_) = fields.name_error(&cluster.name) {
-        return render_refused(&page(&app, who, &cluster, error).await?);
+    if let Some(question) = unconfirmed(page(&app, who.clone(), &cluster).await?, &fields) {
+        return question;
     }
     let mut tally = Tally::default();
     for (node, result) in Box::pin(app.power_off_cluster(&who, &cluster)).await? {

@@ -1,5 +1,6 @@
 //! The witness of a cluster: the form that sets it up, and its removal. Their progress is a task.
 
+use crate::http::layout::confirmation::unconfirmed;
 use axum::extract::State;
 use backend::app::clusters::witness::{NewWitness, is_available_here};
 use backend::app::{App, Principal};
@@ -92,9 +93,10 @@ async fn removal(app: &App, who: Principal, cluster: &Cluster, errors: FormError
         action: at(cluster, "/witness/remove"),
         button: "Remove witness".into(),
         danger: true,
+        way_on: None,
         type_name: None,
         base: None,
-        hidden: Vec::new(),
+        hidden: conf.iter().flat_map(|conf| &conf.qdevice).map(|it| ("host".into(), it.host.to_string())).collect(),
         commands: nodes.iter().take(1).map(|node| line(["ccs", "-h", node.name.as_str(), "--rmwitness"])).collect(),
         back: at(cluster, "/witness"),
         error: errors.0.into_iter().next().map(|(_, text)| text),
@@ -108,8 +110,11 @@ pub(in crate::http) async fn remove_form(State(app): State<App>, who: Principal,
 pub(in crate::http) async fn remove(
     State(app): State<App>,
     cluster: Cluster,
-    PostedForm { who, .. }: PostedForm,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
+    if let Some(question) = unconfirmed(removal(&app, who.clone(), &cluster, FormErrors::default()).await?, &fields) {
+        return question;
+    }
     let next = Box::pin(app.remove_witness(&who, &cluster)).await.map(|task| NextPage::task(&task));
     respond(&app, who, next, |who, errors| removal(&app, who, &cluster, errors)).await
 }

@@ -4,6 +4,7 @@
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use backend::app::configuration::conf::ChangeOutcome;
+use backend::app::configuration::form_base::FormBase;
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::configuration::versions::StoredConf;
@@ -34,7 +35,7 @@ pub(in crate::http) struct WorkingConf {
 
 impl WorkingConf {
     pub(in crate::http) fn base(&self) -> String {
-        self.stored.version.to_string()
+        FormBase::of(&self.stored).to_string()
     }
 
     /// The `ccs` commands for edits; none if the edits are not possible.
@@ -51,11 +52,15 @@ impl WorkingConf {
     }
 }
 
-/// The configuration of the cluster that the path names.
+/// The configuration of the cluster that the path names. The handler of a form must call `known` with the principal of
+/// its `PostedForm` instead, to get the configuration that the form has shown.
 impl FromRequestParts<RouterState> for WorkingConf {
     type Rejection = PageError;
 
     async fn from_request_parts(parts: &mut Parts, state: &RouterState) -> Result<Self, PageError> {
+        if !parts.method.is_safe() {
+            return Err(AppError::Internal("a submitted form was given the latest configuration".into()).into());
+        }
         let who = Principal::from_request_parts(parts, state).await?;
         let name = cluster_name(parts).await;
         Ok(known(&state.0, &who, &name).await?)
@@ -64,7 +69,7 @@ impl FromRequestParts<RouterState> for WorkingConf {
 
 pub(in crate::http) async fn known(app: &App, who: &Principal, name: &str) -> Result<WorkingConf, AppError> {
     let cluster = app.cluster(name).await?;
-    let stored = app.working_conf(who, &cluster).await?.ok_or_else(|| {
+    let stored = app.page_conf(who, &cluster).await?.ok_or_else(|| {
         AppError::Unreachable(
             sentence!(
                 "the configuration of {name} is not available yet; luci reads it from the first node that responds",
@@ -98,6 +103,17 @@ pub(in crate::http) async fn frame(
 /// Attributes that a form sets or removes. An empty secret leaves the stored secret unchanged.
 pub(in crate::http) fn attribute_changes(fields: &Fields) -> AttributeChanges {
     sent(fields).map(|(name, value)| (name, Some(value).filter(|value| !value.is_empty()))).collect()
+}
+
+/// The attributes of an element after the changes from a form.
+pub(in crate::http) fn with_attribute_changes(mut attributes: Attributes, changes: &AttributeChanges) -> Attributes {
+    for (name, value) in changes {
+        match value {
+            Some(value) => attributes.insert(name.clone(), value.clone()),
+            None => attributes.remove(name),
+        };
+    }
+    attributes
 }
 
 /// Attributes of a new element.

@@ -1,7 +1,6 @@
 //! Drafts: create, review, update to a newer version, apply and discard.
 
 use axum::extract::{Query, State};
-use backend::app::configuration::drafts::Choices;
 use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use model::conf::{Finding, Severity};
@@ -54,10 +53,10 @@ async fn review_page(
         shell,
         head,
         cluster: cluster.name.clone(),
-        base: review.draft.base.to_string(),
+        base: review.state,
         origin: origin.path().to_owned(),
         back: origin.address(cluster, after.conf.as_ref()).unwrap_or_else(|| at(cluster, "/configure")),
-        steps: review.draft.steps.iter().map(|step| step.said()).collect(),
+        steps: review.steps.iter().map(|step| step.said()).collect(),
         rows: diff_rows(&review.before, &review.after),
         commands: readable_commands(&before.document, &after.document),
         words: review.words,
@@ -96,9 +95,12 @@ pub(in crate::http) async fn discard(
     cluster: Cluster,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    app.discard_draft(&who, &cluster).await?;
-    let back = Origin::of_form(&fields).address(&cluster, app.known_conf(cluster.id).await?.as_deref());
-    go(&app, &who, &back.unwrap_or_else(|| at(&cluster, "/configure")), "ok", "Draft discarded").await
+    let origin = Origin::of_form(&fields);
+    let discarded = app.discard_draft(&who, &cluster, fields.base()?.shown).await;
+    let back = origin.address(&cluster, app.known_conf(cluster.id).await?.as_deref());
+    let next =
+        discarded.map(|()| NextPage::message(back.unwrap_or_else(|| at(&cluster, "/configure")), "Draft discarded"));
+    respond(&app, who, next, |who, errors| review_page(&app, who, &cluster, &origin, errors)).await
 }
 
 pub(in crate::http) async fn undo(
@@ -107,7 +109,7 @@ pub(in crate::http) async fn undo(
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let origin = Origin::of_form(&fields);
-    let undone = app.undo_step(&who, &cluster).await;
+    let undone = app.undo_step(&who, &cluster, fields.base()?.shown).await;
     let next = undone
         .map(|message| NextPage::message(origin.preview_address(&cluster), sentence!("Undone: {message}", message)));
     respond(&app, who, next, |who, errors| review_page(&app, who, &cluster, &origin, errors)).await
@@ -118,15 +120,8 @@ pub(in crate::http) async fn move_on(
     cluster: Cluster,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    // For each conflicting object, `keep-N` is `mine`, `theirs` or `both`, and `subject-N` is its name.
-    let kept = |choice: &str| {
-        let subjects = fields.prefixed("subject-").into_iter();
-        let chosen = subjects.filter(|(number, _)| fields.text(&format!("keep-{number}")) == choice);
-        chosen.map(|(_, subject)| subject).collect()
-    };
     let origin = Origin::of_form(&fields);
-    let choices = Choices { theirs: kept("theirs"), both: kept("both") };
-    let next = app.move_draft(&who, &cluster, &choices).await.map(|version| {
+    let next = app.move_draft(&who, &cluster, fields.base()?.shown, &fields.choices()).await.map(|version| {
         NextPage::message(
             origin.preview_address(&cluster),
             sentence!("The draft is now based on version {version}. Review it again", version),
@@ -143,7 +138,7 @@ pub(in crate::http) async fn apply(
     let origin = Origin::of_form(&fields);
     let applied = async {
         let origin = origin.clone().or_object(app.draft_delta(&who, &cluster).await?.as_ref());
-        let done = app.apply_draft(&who, &cluster, fields.text("message")).await?;
+        let done = app.apply_draft(&who, &cluster, fields.base()?.shown, fields.text("message")).await?;
         let back = origin.address(&cluster, app.known_conf(cluster.id).await?.as_deref());
         let to = back.unwrap_or_else(|| at(&cluster, &format!("/configure/versions/{}", done.version)));
         Ok(NextPage::version(to, "Changes applied", done))

@@ -3,13 +3,16 @@
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Redirect};
 use backend::app::configuration::conf::ChangeOutcome;
-use backend::app::{App, AppError, Principal};
+use backend::app::configuration::conflicts::words;
+use backend::app::configuration::drafts::restore::{restore_obstacle, restore_warnings};
+use backend::app::configuration::form_base::FormBase;
+use backend::app::{App, AppError, Principal, errors_of};
 use backend::repo::accounts::users;
 use backend::repo::clusters::Cluster;
 use backend::repo::configuration::versions::StoredConf;
 use management::formats::secret_marks;
 use model::conf::changes::delta::{Delta, ServiceChange, ServiceDelta};
-use model::conf::changes::diff::diff;
+use model::conf::check::services::data::check_data;
 use model::conf::secrets::masking;
 use model::ids::{ConfVersion, DomainName, ResourceName};
 use model::rhel6_text::ServiceState;
@@ -18,7 +21,7 @@ use model::sentence::Text;
 use model::status::ClusterStatus;
 use serde::Deserialize;
 use views::components::confirm::ConfirmPage;
-use views::components::form_errors::FormErrors;
+use views::components::form_errors::{FormErrors, explain};
 use views::configuration::drafts::RolloutPanel;
 use views::configuration::versions::{ConfigurePage, FindingLine, TextPage, VersionLine, VersionPage};
 use views::health::predictions::{is_stopped, resource_title};
@@ -28,7 +31,6 @@ use super::conf::{changed, frame, known};
 use super::origin::Origin;
 use super::versions_panel::{diff_rows, readable_commands};
 use crate::http::layout::error::PageError;
-use crate::http::layout::forms::Fields;
 use crate::http::layout::page::{Page, at, cluster_shell, form_errors, render, render_refused, snapshot};
 use crate::http::lists::panels::moves_panel;
 use crate::http::session::PostedForm;
@@ -41,9 +43,10 @@ async fn configure_page(app: &App, who: Principal, name: &str) -> Result<Configu
     let differences = app.agent_differences(&known.cluster, &model::conf::load(&known.stored.text)).await?;
     known.findings.extend(differences.iter().map(FindingLine::new));
     let versions = app.repo.confs(known.cluster.id).await?;
-    let lines = versions.iter().map(|conf| VersionLine::new(conf, conf.digest == known.stored.digest)).collect();
+    let newest = app.repo.newest_digest(known.cluster.id).await?;
+    let lines = versions.iter().map(|conf| VersionLine::new(conf, Some(&conf.digest) == newest.as_ref())).collect();
     let (shell, head) = frame(app, who, &known.cluster, "configure").await?;
-    let base = known.base();
+    let base = known.stored.version.to_string();
     Ok(ConfigurePage {
         shell,
         head,
@@ -60,13 +63,6 @@ pub(in crate::http) async fn configure(State(app): State<App>, who: Principal, c
         // An invalid file can still be corrected as text.
         Err(PageError::App(AppError::Conflict(_))) => text_form(State(app), who, cluster).await,
         page => render(&page?),
-    }
-}
-
-fn words(old: &str, new: &str) -> Vec<Text> {
-    match (model::conf::load_view(old), model::conf::load_view(new)) {
-        (Some(old), Some(new)) => diff(&old, &new).into_iter().map(|change| change.sentence.into()).collect(),
-        _ => Vec::new(),
     }
 }
 
@@ -94,7 +90,7 @@ async fn version_page(
     let parse = |text: &str| model::conf::Document::parse(text).0;
     let restoring = newest.as_ref().filter(|_| !current && who.may(users::Role::Administrator));
     let commands = restoring.map(|newest| readable_commands(&parse(&newest.text), &parse(&to.text)));
-    let base = newest.map_or_else(String::new, |newest| newest.version.to_string());
+    let base = FormBase::of(&app.working_conf(&who, cluster).await?.unwrap_or_else(|| to.clone()));
     let snapshot = snapshot(app, cluster);
     let rollout = RolloutPanel::new(to.version, &snapshot);
     let domains = if current { changed_domains(app, cluster, &to).await? } else { Vec::new() };
@@ -269,7 +265,7 @@ pub(in crate::http) async fn confirm_bring_back(
     }
     let mut paragraphs = Vec::from_iter(changes.iter().map(|text| Text::from(sentence!("{^text}.", text))));
     paragraphs.extend(changes.is_empty().then(|| "No effective changes.".into()));
-    let base = app.working_conf(&who, &cluster).await?.map(|working| working.version.to_string());
+    let base = app.working_conf(&who, &cluster).await?.map(|working| FormBase::of(&working).to_string());
     let mut page = ConfirmPage {
         shell: cluster_shell(&app, who, &cluster, "configure", "").await?,
         heading: heading.into(),
@@ -277,6 +273,7 @@ pub(in crate::http) async fn confirm_bring_back(
         action: at(&cluster, &format!("/configure/versions/{version}/bring-back")),
         button: button.into(),
         danger: false,
+        way_on: None,
         type_name: None,
         base,
         hidden: vec![("back".into(), Origin::of_page(&cluster, &back).path().into())],
@@ -284,6 +281,14 @@ pub(in crate::http) async fn confirm_bring_back(
         back,
         error: None,
     };
+    let [present, earlier] = [&now, &old].map(|version| model::conf::load(&version.text));
+    if let Some((now, old)) = present.conf.as_ref().zip(earlier.conf.as_ref()) {
+        let of_data = errors_of(&check_data(&present, &earlier)).next().map(explain);
+        if let Some(why) = restore_obstacle(now, old).or(of_data) {
+            return render(&page.refused(why));
+        }
+        page.paragraphs.extend(restore_warnings(now, old));
+    }
     Box::pin(add_outcome(&app, &cluster, (&now, &old), is_undo, &mut page)).await?;
     render(&page)
 }
@@ -301,7 +306,9 @@ pub(in crate::http) async fn bring_back(
         Err(error) => {
             let errors = form_errors(error)?;
             let to = stored(&app, &cluster, version).await?;
-            render_refused(&VersionPage { errors, ..version_page(&app, who, &cluster, None, to).await? })
+            // The next attempt would also undo what has changed meanwhile.
+            let from = app.repo.newest_conf(cluster.id).await?;
+            render_refused(&VersionPage { errors, ..version_page(&app, who, &cluster, from, to).await? })
         }
     }
 }
@@ -333,24 +340,9 @@ pub(in crate::http) async fn text_form(State(app): State<App>, who: Principal, c
         text: secret_marks::mark(&stored.text),
         message: String::new(),
         findings,
-        base: stored.version.to_string(),
-        digest: model::conf::digest(&stored.text).to_string(),
+        base: FormBase::of(&stored),
         errors: FormErrors::default(),
     })
-}
-
-/// The text of the editor with its passwords. Refused if the draft has changed since the editor was opened: saving
-/// would undo that change.
-fn edited_text(fields: &Fields, edited: &str, before: Option<&StoredConf>) -> Result<String, AppError> {
-    let Some(before) = before else { return Ok(edited.to_owned()) };
-    let opened = fields.text("digest");
-    let base = fields.base()?.version;
-    // Another version is refused with the name of its author when the text is saved.
-    if base == before.version && !opened.is_empty() && opened != model::conf::digest(&before.text).0 {
-        let text = "your draft has changed since you opened this page; reload the page and try again";
-        return Err(AppError::Conflict(text.into()));
-    }
-    secret_marks::put_back(edited, &before.text).map_err(|error| AppError::field("text", error))
 }
 
 pub(in crate::http) async fn text(
@@ -359,14 +351,15 @@ pub(in crate::http) async fn text(
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let base = fields.base()?;
-    let before = app.working_conf(&who, &cluster).await?;
     // Browsers submit line breaks as CR LF.
     let edited = fields.raw("text").replace("\r\n", "\n");
     let message = fields.text("message").to_owned();
-    let done = match edited_text(&fields, &edited, before.as_ref()) {
-        Ok(text) => app.change_text(&who, &cluster, base, &message, text).await,
-        Err(error) => Err(error),
+    let done = async {
+        let shown = app.page_conf(&who, &cluster).await?.map(|shown| shown.text).unwrap_or_default();
+        let text = secret_marks::put_back(&edited, &shown).map_err(|error| AppError::field("text", error))?;
+        app.change_text(&who, &cluster, base, &message, text).await
     };
+    let done = Box::pin(done).await;
     match done {
         Ok(done) => saved(&app, &who, (&cluster, &at(&cluster, "/configure")), "Configuration saved", &done).await,
         Err(error) => {
@@ -387,8 +380,7 @@ pub(in crate::http) async fn text(
                 text: edited,
                 message,
                 findings,
-                base: base.version.to_string(),
-                digest: fields.text("digest").to_owned(),
+                base: base.shown,
                 errors,
             };
             Ok(render_refused(&page)?.into_response())

@@ -20,7 +20,9 @@ use views::lists::fence_devices::{FenceDevicesPage, device_users};
 use super::fence_key_panel::{AGENT, key_view};
 use super::fence_tests_panel::standings_panel;
 use super::fenced_nodes;
-use crate::http::configuration::conf::{WorkingConf, attribute_changes, changed, frame, known, new_attributes};
+use crate::http::configuration::conf::{
+    WorkingConf, attribute_changes, changed, frame, known, new_attributes, with_attribute_changes,
+};
 use crate::http::layout::error::PageError;
 use crate::http::layout::forms::Fields;
 use crate::http::layout::page::{Page, at, render, snapshot};
@@ -202,13 +204,14 @@ pub(super) async fn device_form(
     who: Principal,
     cluster: &str,
     name: &str,
-    errors: FormErrors,
+    (sent, errors): (&Fields, FormErrors),
 ) -> Result<FenceDevicePage, PageError> {
     let known = known(app, &who, cluster).await?;
-    let (agent, attributes) = device(&known, name)?;
+    let (agent, stored) = device(&known, name)?;
+    let attributes = with_attribute_changes(stored, &attribute_changes(sent));
     let agent = agent.to_owned();
-    let shown =
-        DeviceForm { existing: Some(name), name: name.to_owned(), errors, ..DeviceForm::new(&agent, &attributes) };
+    let typed = sent.optional("name").unwrap_or_else(|| name.to_owned());
+    let shown = DeviceForm { existing: Some(name), name: typed, errors, ..DeviceForm::new(&agent, &attributes) };
     device_page(app, who, known, shown).await
 }
 
@@ -217,15 +220,14 @@ pub(in crate::http) async fn show_device(
     who: Principal,
     Path((cluster, name)): Path<(String, String)>,
 ) -> Page {
-    render(&device_form(&app, who, &cluster, &name, FormErrors::default()).await?)
+    render(&device_form(&app, who, &cluster, &name, (&Fields::default(), FormErrors::default())).await?)
 }
 
 /// The resulting device, checked against its agent's metadata.
 async fn check_device(app: &App, known: &WorkingConf, name: &str, changes: &AttributeChanges) -> Result<(), AppError> {
-    let (agent, mut attributes) = device(known, name)?;
+    let (agent, stored) = device(known, name)?;
     let Some(schema) = app.agent_schema(&known.cluster, AgentClass::Fence, agent).await? else { return Ok(()) };
-    attributes.retain(|name, _| !matches!(changes.get(name), Some(None)));
-    attributes.extend(changes.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))));
+    let attributes = with_attribute_changes(stored, changes);
     check_attributes(&schema, &attributes, |given| given == ParameterScope::Once)
 }
 
@@ -252,7 +254,7 @@ pub(in crate::http) async fn edit(
             .await)
     };
     let next = Box::pin(result).await;
-    respond(&app, who, next, |who, errors| device_form(&app, who, &cluster.name, &name, errors)).await
+    respond(&app, who, next, |who, errors| device_form(&app, who, &cluster.name, &name, (&fields, errors))).await
 }
 
 pub(in crate::http) async fn delete(

@@ -1,5 +1,6 @@
 //! The fence methods of a node. Each fence instance has its own form, because its fields depend on the device's agent.
 
+use crate::http::layout::confirmation::CONFIRMED;
 use axum::extract::{Path, Query, State};
 use backend::app::resources::agents::check_attributes;
 use backend::app::{App, AppError, Principal};
@@ -7,21 +8,24 @@ use backend::repo::clusters::Cluster;
 use model::agents::metadata::{AgentClass, ParameterScope};
 use model::conf::Document;
 use model::conf::cluster::watchdog;
-use model::conf::edit::{AttributeChanges, Attributes, Edit, InstanceSpec, MethodSpec};
+use model::conf::edit::{Attributes, Edit, InstanceSpec, MethodSpec};
 use model::conf::types::Conf;
 use model::ids::NodeName;
 use model::sentence;
-use model::sentence::Sentence;
+use model::sentence::{Sentence, Text};
 use serde::Deserialize;
+use views::components::confirm::ConfirmPage;
 use views::components::form_errors::FormErrors;
 use views::fencing::fence_devices::form;
 use views::fencing::fence_methods::FenceInstancePage;
 
 use super::agent_parameters::todays_name;
-use crate::http::configuration::conf::{WorkingConf, attribute_changes, frame, known, new_attributes};
+use crate::http::configuration::conf::{
+    WorkingConf, attribute_changes, frame, known, new_attributes, with_attribute_changes,
+};
 use crate::http::layout::error::PageError;
 use crate::http::layout::forms::Fields;
-use crate::http::layout::page::{Page, render};
+use crate::http::layout::page::{Page, cluster_shell, render};
 use crate::http::layout::submit::{NextPage, respond};
 use crate::http::nodes::panels::{node_address, node_page};
 use crate::http::session::PostedForm;
@@ -125,6 +129,23 @@ fn edited_methods(
     Ok((methods, message))
 }
 
+async fn last_method_page(
+    app: &App,
+    who: Principal,
+    known: &WorkingConf,
+    node: &str,
+) -> Result<ConfirmPage, PageError> {
+    let heading = Text::from(sentence!("Remove the only fence method of {node}", node));
+    let text = sentence!("If {node} fails after that, its services stay down until you confirm that it is off.", node);
+    let back = node_address(&known.cluster, node);
+    let shell = cluster_shell(app, who, &known.cluster, "nodes", "").await?;
+    Ok(ConfirmPage {
+        base: Some(known.base()),
+        hidden: vec![("op".into(), "remove-method".into())],
+        ..ConfirmPage::new(shell, heading, vec![text.into()], format!("{back}/fence-methods"), back)
+    })
+}
+
 pub(in crate::http) async fn edit_methods(
     State(app): State<App>,
     cluster: Cluster,
@@ -132,9 +153,15 @@ pub(in crate::http) async fn edit_methods(
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let name = NodeName(node.clone());
+    if fields.text("op") == "remove-method" && !fields.checked(CONFIRMED) {
+        let known = known(&app, &who, &cluster.name).await?;
+        if known.conf.needs_fencing() && known.conf.node(&name).is_some_and(|own| own.methods.len() == 1) {
+            return render(&last_method_page(&app, who, &known, &node).await?);
+        }
+    }
     let result = async {
         let base = fields.base()?;
-        let stored = app.working_conf(&who, &cluster).await?;
+        let stored = app.page_conf(&who, &cluster).await?;
         let text = stored.map_or_else(String::new, |stored| stored.text);
         let loaded = model::conf::load(&text);
         let instance = sent_instance(&app, &cluster, loaded.conf.as_ref(), &fields).await?;
@@ -206,17 +233,6 @@ pub(in crate::http) async fn fence_instance(
     render(&page(&app, who, (&cluster, &node), place, None, FormErrors::default()).await?)
 }
 
-/// Attributes of the instance after the changes from a form.
-fn merged(mut attributes: Attributes, changes: &AttributeChanges) -> Attributes {
-    for (name, value) in changes {
-        match value {
-            Some(value) => attributes.insert(name.clone(), value.clone()),
-            None => attributes.remove(name),
-        };
-    }
-    attributes
-}
-
 pub(in crate::http) async fn edit_fence_instance(
     State(app): State<App>,
     cluster: Cluster,
@@ -233,7 +249,7 @@ pub(in crate::http) async fn edit_fence_instance(
         if let Some(schema) = app.agent_schema(&cluster, AgentClass::Fence, &agent).await? {
             let shared = known.conf.fence_devices.iter().find(|one| one.name == device);
             let mut whole: Attributes = shared.map(|one| one.attributes.iter().cloned().collect()).unwrap_or_default();
-            whole.extend(merged(before, &changes));
+            whole.extend(with_attribute_changes(before, &changes));
             check_attributes(&schema, &whole, |given| given == ParameterScope::PerNode)?;
         }
         let message = sentence!("settings of fence device {device} for {node} changed", device, node);
@@ -243,7 +259,7 @@ pub(in crate::http) async fn edit_fence_instance(
             let method = methods.get_mut(place.method).ok_or_else(gone)?;
             let instance =
                 method.devices.get_mut(place.instance).filter(|one| one.device == device).ok_or_else(gone)?;
-            instance.attributes = merged(std::mem::take(&mut instance.attributes), &changes);
+            instance.attributes = with_attribute_changes(std::mem::take(&mut instance.attributes), &changes);
             Ok(vec![Edit::SetFenceMethods { node: name.clone(), methods }])
         })
         .await

@@ -15,7 +15,6 @@ use model::agents::sbd;
 use model::conf::cluster::watchdog;
 use model::conf::cluster::without_fencing::set_token;
 use model::conf::edit::{Attributes, Edit};
-use model::conf::secrets::masking::MASK;
 use model::conf::types::{Conf, Node};
 use model::sentence;
 use procedures::fence_tests::Depth;
@@ -101,11 +100,8 @@ async fn page(
         read => read,
     };
     let (places, lists_guests) = plugs.as_ref().map(|it| (it.places(), it.lists_guests())).unwrap_or_default();
-    let (agent, [mut login, options]) =
+    let (agent, [login, options]) =
         plugs.map_or_else(|| (text("agent"), login_fields(text)), |it| (it.agent, [it.login, it.options]));
-    for field in login.iter_mut().filter(|field| field.is_secret() && !text(&field.id()).is_empty()) {
-        MASK.clone_into(&mut field.value);
-    }
     let problems = hardware.values().filter_map(|it| it.watchdog_problem.clone());
     let watchdog_problems = problems.map(|[cause, remedy]| (cause.into(), remedy.into())).collect();
     let installed =
@@ -221,7 +217,7 @@ fn edits(
     Ok(edits)
 }
 
-/// Shortens the token timeout, and continues with the first service.
+/// Records the choice, and continues with the first service.
 async fn save_without_fencing(app: &App, who: Principal, working: &WorkingConf, fields: &Fields) -> Page {
     let cluster = &working.cluster;
     let next = async {
@@ -233,11 +229,10 @@ async fn save_without_fencing(app: &App, who: Principal, working: &WorkingConf, 
             ));
         }
         let to = at(cluster, "/add-service");
-        let Some(edit) = working.conf.shorten_token() else { return Ok(NextPage::Page(to)) };
-        let message =
-            sentence!("the cluster's token timeout was shortened, because services fail over without fencing");
+        let Some(edit) = working.conf.choose_no_fencing() else { return Ok(NextPage::Page(to)) };
+        let message = sentence!("set up without fencing");
         let done = app.change_conf(&who, cluster, fields.base()?, &message, |_| Ok(vec![edit])).await?;
-        Ok(NextPage::version(to, sentence!("Token timeout shortened"), done))
+        Ok(NextPage::version(to, sentence!("Set up without fencing"), done))
     };
     let next = Box::pin(next).await;
     let choice = Choice { fencing: NO_FENCING.to_owned(), ..Choice::default() };
@@ -257,7 +252,7 @@ async fn test_first(app: &App, working: &WorkingConf, devices: &[PowerDevice]) -
 pub(in crate::http) async fn save(
     State(app): State<App>,
     cluster: Cluster,
-    PostedForm { who, mut fields }: PostedForm,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
     let working = known(&app, &who, &cluster.name).await?;
     if fields.text("fencing") == NO_FENCING {
@@ -268,15 +263,6 @@ pub(in crate::http) async fn save(
         Choice { nodes: fields.text("nodes").to_owned(), agent: fields.text("agent").to_owned(), ..Choice::default() };
     let mut plugs =
         PlugForm::new(&app, &cluster, (choice.row().unwrap_or(&PLATFORMS[0]), &choice.agent), names(conf)).await?;
-    let [of_boards, _] = login_fields(|_| String::new());
-    let login = plugs.as_ref().map_or(&of_boards, |form| &form.login);
-    let secrets = Vec::from_iter(login.iter().filter(|field| field.is_secret()).map(|field| field.id()));
-    let key = |id: &str| format!("{} {} {id}", cluster.name, choice.row().map_or("", |row| row.key));
-    for id in &secrets {
-        let typed = Some(fields.raw(id)).filter(|typed| !typed.is_empty() || !fields.checked("kept"));
-        let secret = app.keep_form_secret(&who, &key(id), typed);
-        fields.set(id, secret);
-    }
     let devices = match &mut plugs {
         Some(form) => Box::pin(form.read(&app, &cluster, &fields)).await.transpose(),
         None => Some(boards(conf, &fields)),
@@ -298,9 +284,6 @@ pub(in crate::http) async fn save(
                 edits(current, &fields, &devices, platform)
             })
             .await?;
-        for id in &secrets {
-            app.keep_form_secret(&who, &key(id), Some(""));
-        }
         // With services, a power cycle needs its own confirmation.
         let depth =
             if fields.checked("power") && conf.services.is_empty() { Depth::EveryMethod } else { Depth::Checks };

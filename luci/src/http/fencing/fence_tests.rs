@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::http::layout::confirmation::unconfirmed;
 use axum::extract::{Path, State};
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
@@ -126,20 +127,22 @@ async fn all_page(app: &App, who: Principal, cluster: &Cluster, errors: FormErro
     paragraphs.extend(failed_trials(app, cluster, &moves));
     let host = nodes.first().map_or("", String::as_str);
     let command = ["ccs", "-h", host, "--runfencetest", &nodes.join(","), "powercycle"];
-    Ok(ConfirmPage {
+    let page = ConfirmPage {
         shell: form_shell(app, who, cluster, &heading, "fence-devices").await?,
         heading,
         paragraphs,
         action: at(cluster, "/fence-test"),
         button: "Start test".into(),
         danger: true,
+        way_on: None,
         type_name: Some(cluster.name.clone()),
         base: None,
         commands: vec![management::formats::commands::line(command)],
-        hidden: nodes.iter().map(|node| ("node".to_owned(), node.clone())).collect(),
+        hidden: Vec::new(),
         back: at(cluster, "/fence-devices"),
         error: errors.0.into_iter().next().map(|(_, text)| text),
-    })
+    };
+    Ok(if nodes.is_empty() { page.refused("No node has a fence method yet".into()) } else { page })
 }
 
 pub(in crate::http) async fn confirm_all(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
@@ -155,15 +158,12 @@ pub(in crate::http) async fn test_all(
     cluster: Cluster,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    let named = fields.all("node");
-    let nodes = app.repo.nodes_of(cluster.id).await?;
-    let names: Vec<&str> =
-        nodes.iter().map(|node| node.name.as_str()).filter(|it| named.iter().any(|one| one == it)).collect();
-    let result = match fields.name_error(&cluster.name) {
-        Some(error) => Err(AppError::field("type-name", error)),
-        None if names.is_empty() => Err(AppError::Conflict("the form does not specify a node; reload the page".into())),
-        None => app.prove_fencing(&who, &cluster, &names, Depth::EveryMethod).await,
-    };
+    if let Some(question) = unconfirmed(all_page(&app, who.clone(), &cluster, FormErrors::default()).await?, &fields) {
+        return question;
+    }
+    let nodes = due_nodes(&app, &cluster).await?;
+    let names = Vec::from_iter(nodes.iter().map(String::as_str));
+    let result = app.prove_fencing(&who, &cluster, &names, Depth::EveryMethod).await;
     respond(&app, who, result.map(|task| NextPage::task(&task)), |who, errors| all_page(&app, who, &cluster, errors))
         .await
 }

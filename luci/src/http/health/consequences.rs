@@ -6,20 +6,22 @@ use backend::app::{App, AppError};
 use backend::clock::seconds;
 use backend::repo::clusters::Cluster;
 use backend::repo::history::events::Event;
+use backend::watcher::StreamState;
 use management::health;
-use model::ids::{NodeId, ServiceName};
+use model::ids::{NodeId, NodeName, ServiceName};
 use model::placement::why::{Assumption, PredictedChange};
 use model::placement::{RatingContext, level};
 use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::Text;
 use model::status::{Command, FactKind, Membership, NodeStatus, ServiceStatus};
+use procedures::clusters::quorum::is_lost_without;
 use views::components::moves::costs;
 
 /// A confirmation must also open while the cluster does not respond.
 const WAIT: Duration = Duration::from_secs(2);
 
-/// One sentence per affected service. Empty for actions that the engine does not predict, and without a prediction.
+/// One sentence per affected service. Empty for actions that the engine does not predict.
 pub(in crate::http) async fn consequences(
     app: &App,
     cluster: &Cluster,
@@ -39,11 +41,12 @@ pub(in crate::http) async fn consequences(
             let (lost, moved) = tokio::join!(predict(Assumption::NodeLost { node: node.into() }), predict(standby));
             lost.filter(|lost| lost.steps.iter().any(|step| step.kind == FactKind::QuorumLost)).or(moved)
         }
-        _ => None,
+        _ => return Ok(Vec::new()),
     };
+    let Some(prediction) = prediction else { return Ok(unknown_effect(app, cluster)) };
     // The downtime of a fencing depends on the device, so earlier moves give no estimate.
     let events = if order == "fence" { Default::default() } else { app.latest_events(cluster).await? };
-    let mut texts = prediction.map(|prediction| describe_all(&prediction.changes, &events)).unwrap_or_default();
+    let mut texts = describe_all(&prediction.changes, &events);
     if !texts.is_empty() {
         texts.extend(failed_trials(app, cluster, &[Command::Standby { node: node.into() }]));
     }
@@ -56,13 +59,36 @@ pub(in crate::http) fn failed_trials(app: &App, cluster: &Cluster, requests: &[C
     snapshot.live().map(|status| health::failed_trials(status, requests)).unwrap_or_default()
 }
 
-/// Whether the other nodes would have no quorum after this action.
-pub(in crate::http) async fn ends_quorum(app: &App, cluster: &Cluster, node: &str, order: &str) -> bool {
-    if !matches!(order, "leave" | "reboot" | "fence") {
-        return false;
+/// The warning if the other nodes would have no quorum after this action, or if that is unknown.
+pub(in crate::http) async fn quorum_warning(
+    app: &App,
+    cluster: &Cluster,
+    nodes: &[String],
+    order: &str,
+) -> Option<Text> {
+    if !matches!(order, "leave" | "reboot" | "fence") || is_stopped(app, cluster) {
+        return None;
     }
-    let told = tokio::time::timeout(WAIT, app.predict(cluster, &Assumption::NodeLost { node: node.into() })).await;
-    told.is_ok_and(|told| told.is_ok_and(|told| told.what.steps.iter().any(|step| step.kind == FactKind::QuorumLost)))
+    let names = Vec::from_iter(nodes.iter().map(|node| NodeName::from(node.as_str())));
+    let node = nodes.join(", ");
+    Some(Text::from(match tokio::time::timeout(WAIT, is_lost_without(&app.reach(cluster), &names)).await {
+        Ok(Ok(false)) => return None,
+        Ok(Ok(true)) => sentence!("The cluster loses quorum without {node}, and all services stop.", node),
+        _ => sentence!(
+            "luci cannot tell whether the cluster keeps its quorum without {node}. If it does not, all services stop.",
+            node
+        ),
+    }))
+}
+
+fn is_stopped(app: &App, cluster: &Cluster) -> bool {
+    matches!(app.watchers.snapshot_or_unknown(cluster).link, StreamState::NotRunning { .. })
+}
+
+/// A missing prediction must not look like one in which nothing happens.
+fn unknown_effect(app: &App, cluster: &Cluster) -> Vec<Text> {
+    let text = "The effect on the services is unknown, because the cluster did not respond.";
+    Vec::from_iter((!is_stopped(app, cluster)).then(|| text.into()))
 }
 
 /// As `consequences`, for a request about a service. A request that the cluster would refuse gives the reason.
@@ -73,7 +99,7 @@ pub(in crate::http) async fn of_request(
 ) -> Result<Vec<Text>, AppError> {
     let assumption = Assumption::Request { command: command.clone() };
     let Ok(Ok(told)) = tokio::time::timeout(WAIT, app.predict(cluster, &assumption)).await else {
-        return Ok(Vec::new());
+        return Ok(unknown_effect(app, cluster));
     };
     if let Some(refusal) = told.what.refused {
         let why = if refusal.text.is_empty() { refusal.code.text().into() } else { refusal.text };

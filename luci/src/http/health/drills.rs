@@ -1,5 +1,7 @@
 //! Drills: the list, the prediction that an administrator confirms, and the report.
 
+use crate::http::layout::confirmation::unconfirmed;
+use crate::http::layout::forms::Fields;
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Redirect};
 use backend::app::{App, Principal};
@@ -76,11 +78,17 @@ pub(in crate::http) async fn list(State(app): State<App>, who: Principal, cluste
     render(&list_page(&app, who, &cluster, None).await?)
 }
 
-/// Shows the prediction, or the list with the reason why this drill cannot start.
-async fn confirmation(app: &App, who: Principal, cluster: &Cluster, target: &DrillTarget, error: Option<Text>) -> Page {
+/// The prediction, or the list with the reason why this drill cannot start. `None`: the form has confirmed it.
+async fn confirmation(
+    app: &App,
+    who: Principal,
+    cluster: &Cluster,
+    target: &DrillTarget,
+    fields: &Fields,
+) -> Result<Option<Page>, PageError> {
     let plan = match spoken(app.plan_drill(cluster, target).await)? {
         Ok(plan) => plan,
-        Err(text) => return render_refused(&list_page(app, who, cluster, Some(text)).await?),
+        Err(text) => return Ok(Some(render_refused(&list_page(app, who, cluster, Some(text)).await?))),
     };
     let (field, value) = match target {
         DrillTarget::Node(node) => ("node", node.to_string()),
@@ -94,13 +102,14 @@ async fn confirmation(app: &App, who: Principal, cluster: &Cluster, target: &Dri
         action: at(cluster, "/start-drill"),
         button: "Start drill".into(),
         danger: true,
+        way_on: None,
         type_name: Some(target.name().to_owned()),
         base: None,
         hidden: vec![(field.to_owned(), value)],
         back: at(cluster, "/drills"),
-        error,
+        error: None,
     };
-    if page.error.is_some() { render_refused(&page) } else { render(&page) }
+    Ok(unconfirmed(page, fields))
 }
 
 pub(in crate::http) async fn confirm(
@@ -109,10 +118,12 @@ pub(in crate::http) async fn confirm(
     cluster: Cluster,
     Query(chosen): Query<DrillQuery>,
 ) -> Page {
-    match chosen.target() {
-        Ok(target) => confirmation(&app, who, &cluster, &target, None).await,
-        Err(_) => render(&list_page(&app, who, &cluster, None).await?),
+    if let Ok(target) = chosen.target()
+        && let Some(question) = confirmation(&app, who.clone(), &cluster, &target, &Fields::default()).await?
+    {
+        return question;
     }
+    render(&list_page(&app, who, &cluster, None).await?)
 }
 
 pub(in crate::http) async fn start(
@@ -123,8 +134,8 @@ pub(in crate::http) async fn start(
     let chosen = DrillQuery { node: fields.text("node").to_owned(), service: fields.text("service").to_owned() };
     let refusal = match chosen.target() {
         Ok(target) => {
-            if let Some(error) = fields.name_error(target.name()) {
-                return confirmation(&app, who, &cluster, &target, Some(error)).await;
+            if let Some(question) = confirmation(&app, who.clone(), &cluster, &target, &fields).await? {
+                return question;
             }
             match spoken(app.begin_drill(&who, &cluster, &target).await)? {
                 Ok(id) => return Ok(Redirect::to(&at(&cluster, &format!("/drills/{id}"))).into_response()),

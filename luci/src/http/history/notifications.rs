@@ -1,13 +1,16 @@
 //! Pages for notifications: channels, messages, and planned work that silences them.
 
+use crate::http::layout::confirmation::unconfirmed;
 use axum::extract::{Path, Query, State};
-use backend::app::history::notifications::NewChannel;
+use backend::app::history::notifications::{NewChannel, address};
 use backend::app::{App, AppError, Principal};
 use backend::ids::{ChannelId, NoticeId};
 use backend::repo::clusters::Cluster;
 use backend::repo::history::notifications::{Format, Mail, Security, Severity, Target, Webhook};
 use model::sentence;
+use model::sentence::Text;
 use serde::Deserialize;
+use views::components::confirm::ConfirmPage;
 use views::components::form_errors::FormErrors;
 use views::history::notifications::{ChannelPage, NotificationsPage};
 
@@ -86,7 +89,13 @@ fn sent_channel(fields: &Fields) -> NewChannel {
             proxy: text("proxy"),
         })
     } else {
-        let to = fields.text("to").split([',', '\n', ';']).map(str::trim).filter(|to| !to.is_empty());
+        // A name in quotes may contain a comma.
+        let mut is_quoted = false;
+        let separates = |letter: char| {
+            is_quoted ^= letter == '"';
+            !is_quoted && matches!(letter, ',' | '\n' | ';')
+        };
+        let to = fields.text("to").split(separates).map(str::trim).filter(|to| !to.is_empty());
         Target::Mail(Mail {
             server: text("server"),
             port: fields.text("port").parse().unwrap_or_default(),
@@ -131,11 +140,26 @@ pub(in crate::http) async fn test(
     go(&app, &who, PAGE, "ok", "Sending a test message. Its result appears below").await
 }
 
+async fn removal_page(app: &App, who: Principal, id: i64) -> Result<ConfirmPage, PageError> {
+    let channel = app.channel(ChannelId(id)).await?;
+    let heading = Text::from(sentence!("Remove the notification channel {name}", name = channel.name));
+    let text = sentence!("luci sends no more messages to {address}.", address = address(&channel.target));
+    let shell = shell(app, who, &heading, "notifications").await?;
+    Ok(ConfirmPage::new(shell, heading, vec![text.into()], format!("{PAGE}/{id}/remove"), PAGE.into()))
+}
+
+pub(in crate::http) async fn removal_form(State(app): State<App>, who: Principal, Path(id): Path<i64>) -> Page {
+    render(&removal_page(&app, who, id).await?)
+}
+
 pub(in crate::http) async fn remove(
     State(app): State<App>,
     Path(id): Path<i64>,
-    PostedForm { who, .. }: PostedForm,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
+    if let Some(question) = unconfirmed(removal_page(&app, who.clone(), id).await?, &fields) {
+        return question;
+    }
     let name = app.remove_channel(&who, ChannelId(id)).await?;
     go(&app, &who, PAGE, "ok", sentence!("{name} was removed", name)).await
 }

@@ -95,7 +95,7 @@ pub(in crate::http) fn tell(error: &AppError) -> ErrorDescription {
             lines(findings),
             "Nothing was saved. Go back, correct the errors and try again.",
         ),
-        AppError::Conflict(_) => {
+        AppError::Conflict(_) | AppError::EditConflict(_) => {
             told(StatusCode::CONFLICT, "Request refused", text, "Reload the page to see the current state.")
         }
         AppError::TooMany(_) => {
@@ -195,6 +195,11 @@ impl IntoResponse for PageError {
         };
         let page = ErrorPage { title: told.title, text: told.text, next: told.next, code: told.status.as_u16() };
         let body = page.render().unwrap_or_else(|_| told.title.to_owned());
-        (told.status, Html(body)).into_response()
+        let mut response = (told.status, Html(body)).into_response();
+        // `conflicts::ask` replaces this page with its question.
+        if let Self::App(AppError::EditConflict(changes)) = self {
+            response.extensions_mut().insert(*changes);
+        }
+        response
     }
 }

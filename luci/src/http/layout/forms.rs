@@ -8,11 +8,11 @@ use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
 use backend::app::AppError;
 use backend::app::clusters::lifecycle::NodeEntry;
-use backend::app::configuration::drafts::EditBase;
+use backend::app::configuration::form_base::{Choice, Choices, FormBase};
+use backend::app::configuration::forms::EditBase;
 use backend::app::memory::tasks::PairSecret;
 use backend::repo::nodes::NewNode;
 use management::formats::{addresses, secret_marks};
-use model::ids::ConfVersion;
 use model::sentence;
 use model::sentence::{PlaceholderValue, Text};
 use tokio::time::timeout;
@@ -27,7 +27,7 @@ pub(in crate::http) const BODY_WAIT: Duration = Duration::from_secs(60);
 const ROWS_MAX: usize = 200;
 
 /// All fields in the order of the form.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, serde::Serialize, serde::Deserialize)]
 pub struct Fields(Vec<(String, String)>);
 
 /// The option that a field stands for, if it holds addresses or host names: `address` for `r1-a-address`.
@@ -113,13 +113,25 @@ impl Fields {
     /// cluster.conf calls this, so it also checks their addresses.
     pub fn base(&self) -> Result<EditBase, AppError> {
         self.check_addresses()?;
-        let version = self.text("base").parse().map(ConfVersion);
-        let version = version.map_err(|_| {
+        let shown = FormBase::parse(self.text("base")).ok_or_else(|| {
             AppError::Conflict(
                 "the form does not specify which configuration version it is based on; reload the page".into(),
             )
         })?;
-        Ok(EditBase { version, to_draft: matches!(self.text("save"), "draft" | "preview") })
+        Ok(EditBase { shown, to_draft: matches!(self.text("save"), "draft" | "preview") })
+    }
+
+    /// The answers to the question about conflicts: `subject-N` names an object, and `keep-N` says what to keep.
+    pub fn choices(&self) -> Choices {
+        let choice = |number: &str| match self.text(&format!("keep-{number}")) {
+            "mine" => Some(Choice::Mine),
+            "theirs" => Some(Choice::Theirs),
+            "both" => Some(Choice::Both),
+            _ => None,
+        };
+        let subjects = self.prefixed("subject-").into_iter();
+        let by_object = subjects.filter_map(|(number, subject)| Some((subject, choice(&number)?))).collect();
+        Choices { theirs: FormBase::parse(self.text("theirs")), by_object }
     }
 
     /// Like `base`, for changes to a service's resources. Related changes should restart the service only once, so they

@@ -129,6 +129,8 @@ async fn show(app: &App, who: &Principal, to: &str, flash: Flash) -> Page {
 
 /// A file for the browser to save.
 pub(in crate::http) fn download(name: &str, kind: &str, body: String) -> Response {
+    // Without a byte order mark, Excel does not read a CSV file as UTF-8.
+    let body = if kind.starts_with("text/csv") { format!("\u{feff}{body}") } else { body };
     let disposition = format!("attachment; filename=\"{name}\"");
     ([(header::CONTENT_TYPE, kind.to_owned()), (header::CONTENT_DISPOSITION, disposition)], body).into_response()
 }
@@ -175,9 +177,23 @@ fn object(command: &Command) -> Text {
     }
 }
 
+/// A request as its button names it.
+fn title(command: &Command) -> Sentence {
+    let object = object(command);
+    match command {
+        Command::Standby { node } => sentence!("Put {node} in standby", node),
+        Command::Unstandby { node } => sentence!("End standby of {node}", node),
+        Command::AcknowledgeFence { node, .. } => sentence!("Confirm that {node} is off", node),
+        Command::AcceptLoss { .. } => sentence!("Accept data loss in {name}", name = object),
+        Command::StartEmpty { .. } => sentence!("Start {name} empty", name = object),
+        Command::RebuildCopy { .. } => sentence!("Rebuild a replica of {name}", name = object),
+        Command::DiscardData { .. } => sentence!("Discard data of {name}", name = object),
+        _ => sentence!("{^verb} {object}", verb = command.verb(), object),
+    }
+}
+
 /// The message for an accepted request.
 fn under_way(command: &Command) -> Sentence {
-    let verb = command.verb();
     let object = object(command);
     match command {
         Command::Enable { on: Some(node), .. } => sentence!("Starting {object} on {node}…", object, node),
@@ -190,7 +206,7 @@ fn under_way(command: &Command) -> Sentence {
         Command::Migrate { to: node, .. } => sentence!("Migrating {object} to {node}…", object, node),
         Command::Fence { .. } => sentence!("Fencing {object}…", object),
         Command::Standby { .. } => sentence!("Moving services away from {object}…", object),
-        _ => sentence!("{^verb} {object}: in progress", verb, object),
+        _ => sentence!("{title}: in progress", title = title(command)),
     }
 }
 
@@ -201,21 +217,15 @@ pub(in crate::http) fn request_flash(request: &StoredRequest) -> Flash {
 }
 
 fn progress(request: &StoredRequest) -> (&'static str, Sentence) {
-    let verb = request.command.verb();
-    let object = object(&request.command);
+    let title = title(&request.command);
     let text = request.text.clone().unwrap_or_default();
     match request.state {
-        RequestState::Sending => (
-            "warn",
-            sentence!(
-                "{^verb} {object}: no response from the cluster yet, retrying for up to one minute",
-                verb,
-                object
-            ),
-        ),
+        RequestState::Sending => {
+            ("warn", sentence!("{title}: no response from the cluster yet, retrying for up to one minute", title))
+        }
         RequestState::Accepted => ("busy", under_way(&request.command)),
-        RequestState::Done => ("ok", sentence!("{^verb} {object}: {text}", verb, object, text)),
-        RequestState::Refused => ("bad", sentence!("{^verb} {object}: refused. {text}", verb, object, text)),
-        RequestState::Failed | RequestState::Lost => ("bad", sentence!("{^verb} {object}: {text}", verb, object, text)),
+        RequestState::Done => ("ok", sentence!("{title}: {text}", title, text)),
+        RequestState::Refused => ("bad", sentence!("{title}: refused. {text}", title, text)),
+        RequestState::Failed | RequestState::Lost => ("bad", sentence!("{title}: {text}", title, text)),
     }
 }

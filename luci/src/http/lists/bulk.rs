@@ -24,12 +24,15 @@ impl Tally {
 
     /// Type and text of the message.
     pub(in crate::http) fn told(&self, verb: &str) -> (&'static str, Sentence) {
-        let taken = sentence!("{verb} {taken}: in progress", verb, taken = self.taken.join(", "));
+        self.report(|taken| sentence!("{^verb} {taken}: in progress", verb, taken))
+    }
+
+    /// `progress` describes the accepted requests, given their names.
+    pub(in crate::http) fn report(&self, progress: impl Fn(&str) -> Sentence) -> (&'static str, Sentence) {
+        let taken = progress(&self.taken.join(", "));
         match (self.taken.is_empty(), self.refused.is_empty()) {
             (_, true) => ("ok", taken),
-            (true, false) => {
-                ("bad", sentence!("{verb} failed. {refused}", verb, refused = Text::sentences(self.refused.clone())))
-            }
+            (true, false) => ("bad", sentence!("Failed: {refused}", refused = Text::sentences(self.refused.clone()))),
             (false, false) => (
                 "warn",
                 sentence!("{taken}. Failed: {refused}", taken, refused = Text::sentences(self.refused.clone())),

@@ -31,8 +31,8 @@ pub(in crate::http) async fn sources<'a>(
     snapshot: &'a Snapshot,
 ) -> Result<Sources<'a>, PageError> {
     let applied = known_conf(app, cluster).await?;
-    let draft = Box::pin(app.updated_draft(who, cluster)).await?;
-    Ok(Sources::new(&cluster.name, who, snapshot, applied, draft.and_then(|text| load_view(&text))))
+    let draft = Box::pin(app.draft_conf(who, cluster)).await?;
+    Ok(Sources::new(&cluster.name, who, snapshot, applied, draft.and_then(|draft| load_view(&draft.text))))
 }
 
 /// The list of a tab.
@@ -50,10 +50,7 @@ pub(in crate::http) async fn list(
         "fence-devices" => fence_devices::list(&sources, &app.method_standings(cluster, None).await?),
         "failover-domains" => domains::list(&sources),
         "resources" => {
-            let text = match Box::pin(app.updated_draft(who, cluster)).await? {
-                Some(text) => text,
-                None => app.working_conf(who, cluster).await?.map(|stored| stored.text).unwrap_or_default(),
-            };
+            let text = app.working_conf(who, cluster).await?.map(|stored| stored.text).unwrap_or_default();
             resources::list(&sources, &Document::parse(&text).0)
         }
         "services" => services::list(&sources, tag),

@@ -41,7 +41,8 @@ fn index(path: &str) -> Vec<IndexedSection> {
     sections.iter().map(indexed).collect()
 }
 
-/// Sections with the words in their titles come first, and among equals the guides.
+/// Sections with the words in their titles come first, and among equals the guides. The fewer other words a title
+/// has, the more general is its section.
 pub(super) fn find(query: &str) -> Vec<SearchHit> {
     let query = query.to_lowercase();
     let words = query.split_whitespace().map(|word| word.trim_matches(|letter: char| !letter.is_alphanumeric()));
@@ -54,7 +55,9 @@ pub(super) fn find(query: &str) -> Vec<SearchHit> {
     let mut matches: Vec<&IndexedSection> = INDEX.iter().filter(has_all).collect();
     matches.sort_by_cached_key(|section| {
         let uses: usize = words.iter().map(|word| section.text.matches(word).count()).sum();
-        Reverse((count(&section.title), count(&section.page_title), section.is_guide, uses))
+        let others = section.title.split_whitespace().count().saturating_sub(count(&section.title));
+        let closeness = if count(&section.title) > 0 { Reverse(others) } else { Reverse(0) };
+        Reverse((count(&section.title), count(&section.page_title), section.is_guide, closeness, uses))
     });
     matches.into_iter().take(HITS_MAX).map(|section| section.hit.clone()).collect()
 }

@@ -1,20 +1,22 @@
 //! Actions on nodes with their confirmation: start, stop, reboot, standby, fence and delete.
 
+use crate::http::layout::confirmation::unconfirmed;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
 use backend::app::nodes::actions::NodeOrder;
 use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use backend::repo::requests::RequestState;
-use futures_util::future::join_all;
+use backend::url::part;
 use management::formats::commands;
+use model::conf::cluster::watchdog;
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::{Sentence, Text};
 use model::status::Command;
 use views::components::confirm::ConfirmPage;
 
-use crate::http::health::consequences::{consequences, ends_quorum, of_joining};
+use crate::http::health::consequences::{consequences, of_joining, quorum_warning};
 use crate::http::health::predictions_panel::spoken;
 use crate::http::layout::error::PageError;
 use crate::http::layout::page::{Page, at, follow, form_shell, go, render, render_refused, snapshot};
@@ -24,6 +26,9 @@ use crate::http::session::PostedForm;
 
 /// Offered only after the cluster has refused a confirmation, because the node still answers.
 const FORCE_ACKNOWLEDGE: &str = "force-acknowledge-fence";
+
+pub(in crate::http) const STOPS_CLUSTER: &str =
+    "This stops all services and the cluster software on every node, and disables the cluster software at boot.";
 
 /// Explains the effect of each action, for its confirmation.
 fn order_words(order: &str, node: &str) -> Option<(Text, Vec<Text>, Text)> {
@@ -137,27 +142,36 @@ async fn order_page(
 ) -> Result<ConfirmPage, PageError> {
     let Some((heading, mut paragraphs, button)) = order_words(order, node) else { return Err(PageError::NoSuchPage) };
     app.node(cluster, node).await?;
-    let stops_all = ends_quorum(app, cluster, node, order).await;
-    if stops_all {
-        paragraphs = vec![sentence!("The cluster loses quorum without {node}, and all services stop.", node).into()];
-    }
+    let warning = quorum_warning(app, cluster, &[node.to_owned()], order).await;
+    let stops_all = warning.is_some();
+    paragraphs = warning.map_or(paragraphs, |warning| vec![warning]);
     paragraphs.extend(consequences(app, cluster, node, order).await?);
     let back = node_address(cluster, node);
-    Ok(ConfirmPage {
+    // A confirmation that a node is off must not apply to a later failure of it.
+    let boot = snapshot(app, cluster).live().and_then(|status| status.node(&node.into())?.boot_id.clone());
+    let page = ConfirmPage {
         shell: form_shell(app, who, cluster, &heading, "nodes").await?,
         heading,
         paragraphs,
         action: format!("{back}/{order}"),
         button,
         danger: !matches!(order, "join" | "unstandby"),
+        way_on: None,
         type_name: (stops_all || matches!(order, "acknowledge-fence" | FORCE_ACKNOWLEDGE | "delete"))
             .then(|| node.to_owned()),
         base: None,
-        hidden: Vec::new(),
+        hidden: Vec::from_iter(boot.map(|boot| ("boot".to_owned(), boot.0))),
         commands: commands_of(order, node),
         back,
         error,
-    })
+    };
+    let conf = app.known_conf(cluster.id).await?;
+    if order == "fence" && conf.is_some_and(|conf| conf.node(&node.into()).is_some_and(|it| it.methods.is_empty())) {
+        let why = sentence!("{node} has no fence method, so the cluster cannot power it off.", node);
+        let way_on = Some(("Set up fencing".into(), at(cluster, "/set-up-fencing")));
+        return Ok(ConfirmPage { way_on, ..page.refused(why.into()) });
+    }
+    Ok(page)
 }
 
 pub(crate) async fn order_form(
@@ -177,21 +191,16 @@ pub(crate) async fn order(
 ) -> Page {
     let back = node_address(&cluster, &node);
     let is_harmless = order == "join" && of_joining(&app, &cluster, std::slice::from_ref(&node)).await?.is_empty();
-    if !is_harmless && !fields.checked("confirmed") {
-        return Ok(Redirect::to(&format!("{back}/{order}")).into_response());
-    }
-    if (matches!(order.as_str(), "acknowledge-fence" | FORCE_ACKNOWLEDGE)
-        || ends_quorum(&app, &cluster, &node, &order).await)
-        && let error @ Some(_) = fields.name_error(&node)
+    if !is_harmless
+        && let Some(question) =
+            unconfirmed(order_page(&app, who.clone(), &cluster, &node, &order, None).await?, &fields)
     {
-        return render_refused(&order_page(&app, who, &cluster, &node, &order, error).await?);
+        return question;
     }
     let Some(command) = request_of(&order, &node) else {
-        let word = order.as_str();
-        let order = NodeOrder::parse(word).ok_or(PageError::NoSuchPage)?;
+        let order = NodeOrder::parse(&order).ok_or(PageError::NoSuchPage)?;
         app.order_node(&who, &cluster, &node, order).await?;
-        let text = sentence!("{word} {node}: in progress", word, node);
-        return go(&app, &who, &back, "ok", text).await;
+        return go(&app, &who, &back, "ok", progress(order, &node)).await;
     };
     let request = app.request(&who, &cluster, command).await?;
     if order == "acknowledge-fence"
@@ -204,17 +213,20 @@ pub(crate) async fn order(
 }
 
 /// A deletion that would be refused shows the reason instead of its button.
-async fn delete_page(
-    app: &App,
-    who: Principal,
-    cluster: &Cluster,
-    node: &str,
-    error: Option<Text>,
-) -> Result<ConfirmPage, PageError> {
-    let mut page = Box::pin(order_page(app, who, cluster, node, "delete", error)).await?;
+async fn delete_page(app: &App, who: Principal, cluster: &Cluster, node: &str) -> Result<ConfirmPage, PageError> {
+    let mut page = Box::pin(order_page(app, who, cluster, node, "delete", None)).await?;
     match spoken(Box::pin(app.review_node_deletion(cluster, node)).await)? {
         Ok(lost_copies) => page.paragraphs.extend(lost_copies),
-        Err(why) => return Ok(page.refused(why)),
+        Err(why) => {
+            // Two nodes cannot rely on watchdogs alone.
+            let conf = app.known_conf(cluster.id).await?.filter(|conf| conf.nodes.len() == 3);
+            let device = conf.iter().flat_map(|conf| &conf.fence_devices).find(|it| it.agent == watchdog::AGENT);
+            let to = device.map(|device| at(cluster, &format!("/fence-devices/{}/delete", part(&device.name))));
+            return Ok(ConfirmPage {
+                way_on: to.map(|to| ("Remove watchdog fencing…".into(), to)),
+                ..page.refused(why)
+            });
+        }
     }
     Ok(page)
 }
@@ -225,7 +237,7 @@ pub(crate) async fn delete_form(
     cluster: Cluster,
     Path((_, node)): Path<(String, String)>,
 ) -> Page {
-    render(&delete_page(&app, who, &cluster, &node, None).await?)
+    render(&delete_page(&app, who, &cluster, &node).await?)
 }
 
 pub(crate) async fn delete(
@@ -234,11 +246,20 @@ pub(crate) async fn delete(
     Path((_, node)): Path<(String, String)>,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
-    if let error @ Some(_) = fields.name_error(&node) {
-        return render_refused(&delete_page(&app, who, &cluster, &node, error).await?);
+    if let Some(question) = unconfirmed(delete_page(&app, who.clone(), &cluster, &node).await?, &fields) {
+        return question;
     }
     let task = app.delete_node(&who, &cluster, &node).await?;
     Ok(Redirect::to(&format!("/tasks/{task}")).into_response())
+}
+
+/// The message after nodes have accepted an action.
+pub(in crate::http) fn progress(order: NodeOrder, names: &str) -> Sentence {
+    match order {
+        NodeOrder::Join => sentence!("Starting the cluster software on {names}…", names),
+        NodeOrder::Leave => sentence!("Stopping the cluster software on {names}…", names),
+        NodeOrder::Reboot => sentence!("Rebooting {names}…", names),
+    }
 }
 
 /// Text before the names in the confirmation.
@@ -246,8 +267,7 @@ fn question(order: NodeOrder) -> &'static str {
     match order {
         NodeOrder::Join => "Starts the cluster software now and at boot.",
         NodeOrder::Leave => {
-            "Services move to the remaining nodes. The cluster software then stops and no longer starts at boot. \
-                Without quorum on the remaining nodes, all services stop."
+            "Services move to the remaining nodes. The cluster software then stops and no longer starts at boot."
         }
         NodeOrder::Reboot => {
             "All selected nodes reboot at the same time. Their services move to the remaining \
@@ -263,8 +283,19 @@ async fn ask(
     order: NodeOrder,
     nodes: &[String],
 ) -> Result<ConfirmPage, PageError> {
-    let heading = Text::from(sentence!("{what} {name}", what = order.title(), name = nodes.join(", ")));
-    let mut paragraphs = vec![Text::from(question(order))];
+    if let [node] = nodes {
+        return order_page(app, who, cluster, node, order.word(), None).await;
+    }
+    let is_all = app.repo.nodes_of(cluster.id).await?.iter().all(|node| nodes.contains(&node.name.0));
+    let stops_cluster = is_all && order == NodeOrder::Leave;
+    let heading = Text::from(match stops_cluster {
+        true => sentence!("Stop {clusters}", clusters = cluster.name),
+        false => sentence!("{what} {name}", what = order.title(), name = nodes.join(", ")),
+    });
+    let warning = if stops_cluster { None } else { quorum_warning(app, cluster, nodes, order.word()).await };
+    let type_name = warning.is_some().then(|| cluster.name.clone());
+    let usual = if stops_cluster { STOPS_CLUSTER } else { question(order) };
+    let mut paragraphs = vec![warning.unwrap_or_else(|| usual.into())];
     if order == NodeOrder::Join {
         paragraphs.extend(of_joining(app, cluster, nodes).await?);
     }
@@ -275,12 +306,16 @@ async fn ask(
         button: heading.clone(),
         heading,
         danger: true,
-        type_name: None,
+        way_on: None,
+        type_name,
         base: None,
         hidden: std::iter::once(("order".to_owned(), order.word().to_owned()))
             .chain(nodes.iter().map(|node| ("node".to_owned(), node.clone())))
             .collect(),
-        commands: nodes.iter().flat_map(|node| commands_of(order.word(), node)).collect(),
+        commands: match stops_cluster {
+            true => vec![commands::line(["ccs", "-h", &nodes[0], "--stopall"])],
+            false => nodes.iter().flat_map(|node| commands_of(order.word(), node)).collect(),
+        },
         back: at(cluster, "/nodes"),
         error: None,
     })
@@ -294,15 +329,15 @@ pub(crate) async fn order_nodes(
     let nodes = chosen(&fields, "node")?;
     let order = NodeOrder::parse(fields.text("order")).ok_or(PageError::NoSuchPage)?;
     let is_harmless = order == NodeOrder::Join && of_joining(&app, &cluster, &nodes).await?.is_empty();
-    if !is_harmless && !fields.checked("confirmed") {
-        return render(&ask(&app, who, &cluster, order, &nodes).await?);
+    if !is_harmless && let Some(question) = unconfirmed(ask(&app, who.clone(), &cluster, order, &nodes).await?, &fields)
+    {
+        return question;
     }
-    let orders = nodes.iter().map(|node| app.order_node(&who, &cluster, node, order));
-    let results = join_all(orders).await;
+    let results = app.order_nodes(&who, &cluster, &nodes, order).await?;
     let mut tally = Tally::default();
     for (node, result) in nodes.iter().zip(results) {
         tally.add(node.clone(), result.map_err(|error| error.text()));
     }
-    let (kind, text) = tally.told(order.word());
+    let (kind, text) = tally.report(|names| progress(order, names));
     go(&app, &who, &at(&cluster, "/nodes"), kind, text).await
 }

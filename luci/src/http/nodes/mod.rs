@@ -13,6 +13,7 @@ use model::sentence;
 use views::components::form_errors::FormErrors;
 use views::lists::nodes::NodesPage;
 use views::nodes::connectivity::ConnectivityPanel;
+use views::nodes::pages::NodePage;
 use views::nodes::usage::UsagePanel;
 
 use self::panels::{graphs_panel, node_address, node_page};
@@ -72,5 +73,9 @@ pub(super) async fn properties(
         .await
     };
     let next = result.await.map(|done| NextPage::version(node_address(&cluster, &node), "Properties changed", done));
-    respond(&app, who, next, |who, errors| node_page(&app, who, &cluster.name, &node, errors)).await
+    let form = async |who, errors| {
+        let page = node_page(&app, who, &cluster.name, &node, errors).await?;
+        Ok(NodePage { votes: fields.text("votes").to_owned(), altname: fields.text("altname").to_owned(), ..page })
+    };
+    respond(&app, who, next, form).await
 }

@@ -1,5 +1,6 @@
 //! The panels and the page of a node.
 
+use backend::app::configuration::form_base::FormBase;
 use backend::app::{App, Principal};
 use backend::clock;
 use backend::repo::clusters::Cluster;
@@ -55,8 +56,8 @@ pub(in crate::http) async fn node_page(
 ) -> Result<NodePage, PageError> {
     let cluster = app.cluster(cluster).await?;
     let snapshot = snapshot(app, &cluster);
-    let working = app.working_conf(&who, &cluster).await?;
-    let version = working.as_ref().map_or_else(String::new, |stored| stored.version.to_string());
+    let working = app.page_conf(&who, &cluster).await?;
+    let version = working.as_ref().map_or_else(String::new, |stored| FormBase::of(stored).to_string());
     let conf = working.and_then(|stored| model::conf::load_view(&stored.text));
     let filter = EventFilter { subject: Some(("node", name.to_owned())), ..EventFilter::default() };
     let events = app.repo.events(cluster.id, &filter, EVENTS).await?;

@@ -1,6 +1,7 @@
 //! The overview page of a cluster: which service runs on which node, and why.
 
 use axum::extract::State;
+use backend::app::configuration::drafts::restore::restore_obstacle;
 use backend::app::{App, AppError, Principal};
 use backend::clock;
 use backend::repo::clusters::Cluster;
@@ -40,15 +41,19 @@ pub(in crate::http) async fn overview(State(app): State<App>, who: Principal, cl
 }
 
 async fn last_change(app: &App, cluster: &Cluster) -> Result<Option<LastChange>, AppError> {
-    let mut last = LastChange::new(&app.repo.latest_confs(cluster.id, VERSIONS).await?, clock::now_ms());
+    let versions = app.repo.latest_confs(cluster.id, VERSIONS).await?;
+    let mut last = LastChange::new(&versions, clock::now_ms());
+    let view = async |version| match versions.iter().find(|it| it.accepted && it.version == version) {
+        Some(entry) => app.conf_with(cluster.id, &entry.digest).await,
+        None => Ok(None),
+    };
     if let Some(change) = &mut last
-        && let Some(version) = change.undescribed
-        && let Some(before) = app.repo.conf(cluster.id, change.before).await?
-        && let Some(after) = app.repo.conf(cluster.id, version).await?
-        && let Some(before) = model::conf::load_view(&before.text)
-        && let Some(after) = model::conf::load_view(&after.text)
+        && let Some((before, after)) = view(change.before).await?.zip(view(change.version).await?)
     {
-        change.describe(&before, &after);
+        change.can_undo = restore_obstacle(&after, &before).is_none();
+        if change.is_undescribed {
+            change.describe(&before, &after);
+        }
     }
     Ok(last)
 }

@@ -19,7 +19,13 @@ pub(in crate::http) fn sent_domain(fields: &Fields) -> Result<DomainSpec, AppErr
     for node in nodes {
         fields.number::<u32>(&format!("priority-{node}"), sentence!("the priority of {node}", node))?;
     }
-    Ok(typed_domain(fields))
+    let domain = typed_domain(fields);
+    // A higher number would count as 0, which is the highest priority.
+    if let Some(DomainNodeSpec { name: node, .. }) = domain.nodes.iter().find(|node| node.priority > Some(100)) {
+        let text = sentence!("the priority of {node} must be between 1 and 100", node);
+        return Err(AppError::field(format!("priority-{node}"), text));
+    }
+    Ok(domain)
 }
 
 /// The domain from a form, without validation.

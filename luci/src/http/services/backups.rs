@@ -161,6 +161,7 @@ async fn remove_form(
         ],
         action: format!("{back}/turn-off-backups"),
         danger: true,
+        way_on: None,
         type_name: None,
         base: Some(known.base()),
         commands: vec![commands::line(["ccs", "--rmbackup", name.bare()])],

@@ -1,6 +1,7 @@
 //! The confirmations for the copies of a replicated database: remove, rebuild or discard one, restart all, and
 //! accept a loss.
 
+use crate::http::layout::confirmation::unconfirmed;
 use axum::extract::{Path, Query, State};
 use axum::http::Uri;
 use axum::response::{IntoResponse, Redirect};
@@ -18,7 +19,7 @@ use views::services::databases::last_commit;
 
 use crate::http::configuration::conf::{WorkingConf, changed};
 use crate::http::layout::error::PageError;
-use crate::http::layout::page::{Page, follow, form_shell, render, render_refused, snapshot};
+use crate::http::layout::page::{Page, follow, form_shell, render, snapshot};
 use crate::http::services::panels::{ServiceFormQuery, service_address};
 use crate::http::session::PostedForm;
 
@@ -44,6 +45,7 @@ pub(super) async fn remove_form(
         action: format!("{back}/remove-copy"),
         button: "Remove".into(),
         danger: true,
+        way_on: None,
         type_name: None,
         base: Some(known.base()),
         commands: vec![commands::line(["ccs", "--rmcopy", name.bare(), node.as_str()])],
@@ -70,14 +72,9 @@ pub(super) async fn remove(
     changed(&app, &who, &service_address(&cluster, name.as_str()), &message, &done).await
 }
 
-pub(super) async fn restart_form(
-    State(app): State<App>,
-    who: Principal,
-    cluster: Cluster,
-    Path((_, service)): Path<(String, String)>,
-) -> Page {
-    let service = ServiceName::parse(&service);
-    let restart = app.plan_restart(&cluster, &service).await?;
+async fn restart_page(app: &App, who: Principal, cluster: &Cluster, service: &str) -> Result<ConfirmPage, PageError> {
+    let service = ServiceName::parse(service);
+    let restart = app.plan_restart(cluster, &service).await?;
     let name = service.bare();
     let nodes: Vec<&str> = restart.nodes.iter().map(NodeName::as_str).collect();
     let mut paragraphs: Vec<Text> = vec![
@@ -91,15 +88,16 @@ pub(super) async fn restart_form(
                 .into(),
         );
     }
-    let back = service_address(&cluster, service.as_str());
+    let back = service_address(cluster, service.as_str());
     let heading = Text::from(sentence!("Restart the instances of {name}", name));
-    render(&ConfirmPage {
-        shell: form_shell(&app, who, &cluster, &heading, "services").await?,
+    Ok(ConfirmPage {
+        shell: form_shell(app, who, cluster, &heading, "services").await?,
         button: heading.clone(),
         heading,
         paragraphs,
         action: format!("{back}/rolling-restart"),
         danger: false,
+        way_on: None,
         type_name: None,
         base: None,
         hidden: Vec::new(),
@@ -113,12 +111,24 @@ pub(super) async fn restart_form(
     })
 }
 
+pub(super) async fn restart_form(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+) -> Page {
+    render(&restart_page(&app, who, &cluster, &service).await?)
+}
+
 pub(super) async fn restart(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    PostedForm { who, .. }: PostedForm,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
+    if let Some(question) = unconfirmed(restart_page(&app, who.clone(), &cluster, &service).await?, &fields) {
+        return question;
+    }
     let task = app.restart_copies(&who, &cluster, &ServiceName::parse(&service)).await?;
     Ok(Redirect::to(&format!("/tasks/{task}")).into_response())
 }
@@ -226,6 +236,7 @@ async fn repair_page(
         paragraphs,
         action: format!("{back}/{}", command.verb()),
         danger: repair != Repair::Rebuild,
+        way_on: None,
         type_name: repair.confirmation(service, node).map(str::to_owned),
         base: None,
         hidden: vec![("node".into(), node.to_owned())],
@@ -257,9 +268,9 @@ pub(super) async fn repair(
     let repair = repair_of(&uri)?;
     let name = ServiceName::parse(&service);
     let node = fields.text("node");
-    if let Some(error) = repair.confirmation(&name, node).and_then(|wanted| fields.name_error(wanted)) {
-        let page = repair_page(&app, who, &cluster, repair, (&name, node)).await?;
-        return render_refused(&ConfirmPage { error: Some(error), ..page });
+    if let Some(question) = unconfirmed(repair_page(&app, who.clone(), &cluster, repair, (&name, node)).await?, &fields)
+    {
+        return question;
     }
     let request = app.request(&who, &cluster, repair.command(name.clone(), node)?).await?;
     follow(&app, &who, &service_address(&cluster, name.as_str()), &request).await

@@ -2,7 +2,7 @@
 
 use axum::extract::{Path, Query, State};
 use backend::app::configuration::conf::CurrentConf;
-use backend::app::configuration::drafts::adds_double_runs;
+use backend::app::configuration::forms::adds_double_runs;
 use backend::app::services::rename_and_copy::check_name as check_service_name;
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
@@ -62,7 +62,7 @@ fn service_attributes(fields: &Fields) -> Result<AttributeChanges, AppError> {
 }
 
 /// The submitted values, to show the form again.
-fn sent_form(fields: &Fields, known: &WorkingConf) -> ServiceForm {
+fn sent_form(fields: &Fields, shown: ServiceForm) -> ServiceForm {
     let text = |name: &str| fields.text(name).to_owned();
     ServiceForm {
         name: text("name"),
@@ -81,7 +81,7 @@ fn sent_form(fields: &Fields, known: &WorkingConf) -> ServiceForm {
         copies: fields.checked("copies"),
         needs: fields.all("needs"),
         targets: text("targets"),
-        ..ServiceForm::empty(&known.conf)
+        ..shown
     }
 }
 
@@ -142,7 +142,8 @@ pub(crate) async fn create(State(app): State<App>, cluster: Cluster, PostedForm 
     let known = known(&app, &who, &cluster.name).await?;
     let mut outline = Outline::read(&fields)?;
     let stepped = fields.checked("step").then(|| outline.step(&fields, &known));
-    let entered = SubmittedForm { form: sent_form(&fields, &known), fields: &fields, outline: &outline };
+    let entered =
+        SubmittedForm { form: sent_form(&fields, ServiceForm::empty(&known.conf)), fields: &fields, outline: &outline };
     if let Some(stepped) = stepped {
         let errors = stepped.err().map(form_errors).transpose()?.unwrap_or_default();
         return render(&Box::pin(page(&app, who, &known, entered, errors)).await?);
@@ -231,9 +232,8 @@ pub(crate) async fn edit(
     };
     let next = result.await;
     let form = async |who, errors| {
-        let sent = sent_form(&fields, &known(&app, &who, &cluster.name).await?);
         let mut page = service_page(&app, who, &cluster.name, &service, errors).await?;
-        page.entered = page.form.as_ref().map(|stored| stored.differing(&sent)).unwrap_or_default();
+        page.form = page.form.map(|stored| ServiceForm { name: stored.name.clone(), ..sent_form(&fields, stored) });
         Ok(page)
     };
     respond(&app, who, next, form).await
@@ -278,6 +278,7 @@ pub(crate) async fn delete_form(
         action: format!("{back}/delete"),
         button: Text::from(sentence!("Delete {name}", name)),
         danger: true,
+        way_on: None,
         type_name: None,
         base: Some(known.base()),
         hidden: Vec::new(),

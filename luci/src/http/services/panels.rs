@@ -161,7 +161,6 @@ pub(in crate::http) async fn service_page(
         shell: cluster_shell(app, who, &known.cluster, "services", &panels).await?.about(name.bare()),
         root: service_address(&known.cluster, name.as_str()),
         name: name.into(),
-        entered: Vec::new(),
         files,
         containers,
         balancer,

@@ -1,5 +1,7 @@
 //! A new service from a template, the password that it generated, and the rehearsal of a service.
 
+use crate::http::layout::confirmation::unconfirmed;
+use crate::http::layout::error::PageError;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
 use backend::app::{App, Principal};
@@ -29,14 +31,9 @@ pub(crate) async fn login(State(app): State<App>, who: Principal, Path(task): Pa
     render(&ServiceLoginPage { shell, address, task, login })
 }
 
-pub(crate) async fn rehearse_form(
-    State(app): State<App>,
-    who: Principal,
-    cluster: Cluster,
-    Path((_, service)): Path<(String, String)>,
-) -> Page {
-    let service = ServiceName::parse(&service);
-    let (nodes, absent) = app.rehearsal_nodes(&cluster, &service).await?;
+async fn rehearse_page(app: &App, who: Principal, cluster: &Cluster, service: &str) -> Result<ConfirmPage, PageError> {
+    let service = ServiceName::parse(service);
+    let (nodes, absent) = app.rehearsal_nodes(cluster, &service).await?;
     let list = |nodes: &[NodeName]| nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
     let name = service.bare();
     let mut paragraphs: Vec<Text> = vec![
@@ -56,17 +53,18 @@ pub(crate) async fn rehearse_form(
     }
     let relocate = |node: &NodeName| Command::Relocate { service: service.clone(), to: Some(node.clone()) };
     let moves: Vec<Command> = nodes.iter().map(relocate).collect();
-    paragraphs.extend(failed_trials(&app, &cluster, &moves));
+    paragraphs.extend(failed_trials(app, cluster, &moves));
     let heading = Text::from(sentence!("Move drill of {name}", name));
-    let back = service_address(&cluster, service.as_str());
-    render(&ConfirmPage {
+    let back = service_address(cluster, service.as_str());
+    Ok(ConfirmPage {
         commands: moves.iter().map(management::formats::commands::of_request).collect(),
-        shell: form_shell(&app, who, &cluster, &heading, "services").await?,
+        shell: form_shell(app, who, cluster, &heading, "services").await?,
         button: heading.clone(),
         heading,
         paragraphs,
         action: format!("{back}/rehearse"),
         danger: false,
+        way_on: None,
         type_name: None,
         base: None,
         hidden: Vec::new(),
@@ -75,12 +73,24 @@ pub(crate) async fn rehearse_form(
     })
 }
 
+pub(crate) async fn rehearse_form(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Path((_, service)): Path<(String, String)>,
+) -> Page {
+    render(&rehearse_page(&app, who, &cluster, &service).await?)
+}
+
 pub(crate) async fn rehearse(
     State(app): State<App>,
     cluster: Cluster,
     Path((_, service)): Path<(String, String)>,
-    PostedForm { who, .. }: PostedForm,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
+    if let Some(question) = unconfirmed(rehearse_page(&app, who.clone(), &cluster, &service).await?, &fields) {
+        return question;
+    }
     let task = app.rehearse(&who, &cluster, &ServiceName::parse(&service)).await?;
     Ok(Redirect::to(&format!("/tasks/{task}")).into_response())
 }

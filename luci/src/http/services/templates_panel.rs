@@ -52,8 +52,16 @@ async fn page(
 ) -> Result<ServiceTemplatePage, PageError> {
     let known = known(app, &who, cluster).await?;
     let (shell, head) = frame(app, who, &known.cluster, "services").await?;
-    let empty = Fields::default();
-    let fields = sent.unwrap_or(&empty);
+    let mut proposed = Fields::default();
+    // The other templates are for servers that keep data.
+    let can_skip_fencing = matches!(
+        template,
+        ServiceTemplate::Apache | ServiceTemplate::Nginx | ServiceTemplate::Systemd | ServiceTemplate::Script
+    );
+    if can_skip_fencing && known.conf.is_set_up_without_fencing() {
+        proposed.set("a-ip-require-fencing", "0".into());
+    }
+    let fields = sent.unwrap_or(&proposed);
     let text = |name: &str| fields.text(name).to_owned();
     let field = |key: &str| Vec::from_iter(template_field(template, key, text));
     let [main, more] = template_fields(template, !known.conf.has_fence_methods(), text);

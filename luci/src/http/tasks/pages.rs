@@ -1,5 +1,7 @@
 //! Tasks: the list, and a single task with its buttons.
 
+use super::undo::undo_page;
+use crate::http::layout::confirmation::outdated;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Redirect};
 use backend::app::{App, AppError, Principal};
@@ -32,8 +34,12 @@ pub(in crate::http) async fn task(State(app): State<App>, who: Principal, Path(i
 pub(in crate::http) async fn confirm_task(
     State(app): State<App>,
     Path(id): Path<String>,
-    PostedForm { who, .. }: PostedForm,
+    PostedForm { who, fields }: PostedForm,
 ) -> Page {
+    // Another administrator may have corrected an address, which brings another fingerprint.
+    if let Some(error) = outdated(&task_panel(&app, &who, &id).await?.digest(), &fields) {
+        return go(&app, &who, &format!("/tasks/{id}"), "bad", error).await;
+    }
     app.confirm_task(&who, &id).await?;
     Ok(Redirect::to(&format!("/tasks/{id}")).into_response())
 }
@@ -82,7 +88,13 @@ pub(in crate::http) async fn give_up_task(
     PostedForm { who, .. }: PostedForm,
 ) -> Page {
     app.give_up_task(&who, &id).await?;
-    let to = cluster_of(&app, &id).await?.map_or_else(|| "/clusters".to_owned(), |cluster| at(&cluster, ""));
+    let cluster = cluster_of(&app, &id).await?;
+    if let Some(cluster) = &cluster
+        && let Some(to) = undo_page(&app, cluster, &id).await?
+    {
+        return go(&app, &who, &to, "warn", "Task canceled. To undo what it has already done, continue here.").await;
+    }
+    let to = cluster.map_or_else(|| "/clusters".to_owned(), |cluster| at(&cluster, ""));
     go(&app, &who, &to, "warn", "Task canceled. Completed steps were not undone.").await
 }
 

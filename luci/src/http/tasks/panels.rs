@@ -32,7 +32,8 @@ pub(in crate::http) async fn task_panel(app: &App, who: &Principal, id: &str) ->
     let mut nodes = Vec::new();
     for step in &steps {
         if !nodes.iter().any(|node: &backend::repo::nodes::Node| node.id == step.node) {
-            nodes.extend(app.repo.node(step.node).await?);
+            let Some(node) = app.repo.node(step.node).await? else { continue };
+            nodes.push(app.node_of_task(&task, node).await?);
         }
     }
     let cluster = match task.cluster_id {

@@ -101,6 +101,17 @@ async fn with_a_second_factor_the_password_alone_opens_nothing_and_no_code_works
 }
 
 #[tokio::test]
+async fn reset_of_the_password_ends_a_login_that_waits_for_its_code() {
+    let luci = TestApp::new().await;
+    let (_, codes) = enrol(&mut luci.login("alice", Role::Operator).await).await;
+    let (mut browser, page) = give_password(&luci, "alice", "correct horse").await;
+    let mut admin = luci.login("admin", Role::Administrator).await;
+    admin.submit("/users/alice", "/users/alice/password", &[("password", "another horse 9")]).await;
+    let refused = give_code(&mut browser, &page, &codes[0]).await;
+    assert!(browser.is_stranger() && refused.text().contains("log in again"), "{}", refused.text());
+}
+
+#[tokio::test]
 async fn a_recovery_code_works_once_and_is_stored_as_a_hash() {
     let luci = TestApp::new().await;
     let mut browser = luci.login("alice", Role::Administrator).await;

@@ -302,7 +302,7 @@ async fn a_session_is_not_taken_over_by_another_browser_and_nobody_loses_their_o
     assert_eq!(admin.get("/clusters").await.status, StatusCode::OK);
     let answer = admin.submit("/users/admin", "/users/admin/roles", &[("everywhere", "")]).await;
     assert_eq!(answer.status, StatusCode::UNPROCESSABLE_ENTITY, "{}", answer.text());
-    let answer = admin.submit("/users", "/users/admin/remove", &[]).await;
+    let answer = admin.submit("/users", "/users/admin/remove", &[console::CONFIRM]).await;
     assert_eq!(answer.status, StatusCode::CONFLICT);
     assert_eq!(admin.get("/users").await.status, StatusCode::OK);
 }

@@ -133,7 +133,20 @@ fn accounts() -> Vec<Story> {
             &[],
             Check::Fewer("/users/dave", "/tokens/"),
         ),
-        story("/users/{name}/remove", "/users", "/users/carol/remove", &[], Check::Unseen("/users", "carol")),
+        story(
+            "/users/{name}/status",
+            "/users/carol",
+            "/users/carol/status",
+            &[],
+            Check::Seen("/users/carol", "enable-user"),
+        ),
+        story(
+            "/users/{name}/remove",
+            "/users/carol/remove",
+            "/users/carol/remove",
+            &[],
+            Check::Unseen("/users", "carol"),
+        ),
         story(
             "/account/preferences",
             "/account",
@@ -208,7 +221,7 @@ fn notifications() -> Vec<Story> {
         ),
         story(
             "/notifications/{channel}/remove",
-            page,
+            "/notifications/1/remove",
             "/notifications/1/remove",
             &[],
             Check::Unseen(page, "channel-bell"),
@@ -231,7 +244,7 @@ fn farewell() -> Vec<Story> {
             "/account/password",
             "/account",
             "/account/password",
-            &[("old", "correct horse"), ("password", "another horse 9")],
+            &[("old", "correct horse"), ("password", "another horse 9"), ("again", "another horse 9")],
             Check::Login("admin", "another horse 9"),
         ),
         story(
@@ -278,7 +291,7 @@ fn operations() -> Vec<Story> {
             Check::World(|world| !world.nodes["node3"].running),
         )
         .by("order", "leave")
-        .confirmed(alpha!("/nodes-order"), &[]),
+        .confirmed(alpha!("/nodes/node3/leave"), &[]),
         story(
             of_cluster!("/nodes/{node}/{order}"),
             alpha!("/nodes/node3"),

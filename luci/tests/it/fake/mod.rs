@@ -229,6 +229,8 @@ pub struct World {
     pub maintenance: Vec<String>,
     /// The number of searches for weak points.
     pub searches: usize,
+    /// How many nodes were told that the whole cluster stops.
+    pub stops_of_all_nodes: usize,
     /// After the fencing of a drill, nothing happens until `World::recover` is called.
     pub recovers_late: bool,
     /// A confirmation that a node is off needs `force`.
@@ -1689,8 +1691,9 @@ async fn update_packages(State(server): State<Server>, Json(wish): Json<UpdatePa
     StatusCode::ACCEPTED
 }
 
-async fn stop(State(server): State<Server>) -> StatusCode {
+async fn stop(State(server): State<Server>, Json(wish): Json<management::wire::api::StopCluster>) -> StatusCode {
     server.fake.change(|world| {
+        world.stops_of_all_nodes += usize::from(wish.all_nodes);
         let node = world.nodes.get_mut(&server.name).expect("node");
         node.running = false;
         node.enabled = false;

@@ -43,28 +43,29 @@ async fn one_form_fences_all_nodes_and_one_task_power_cycles_them_in_turn() {
     assert_eq!(Vec::from_iter(boards), wanted);
     assert!(!text.contains("sesame") && stage.fake.change(|world| world.fenced.is_empty()), "{text}");
 
-    let nodes = [("node", "node1"), ("node", "node3")];
-    assert_eq!(stage.browser.submit(TEST, TEST, &nodes).await.status, StatusCode::UNPROCESSABLE_ENTITY);
-    let task = stage.done(TEST, TEST, &[&nodes[..], &[("type-name", "alpha")]].concat()).await.location.expect("task");
+    let single = "/clusters/alpha/nodes/node2/fence-test";
+    let fields = [("power", "1"), ("type-name", "node2")];
+    let task = stage.done(single, single, &fields).await.location.expect("task");
+    stage.browser.wait_for(&task, "task-done").await;
+    stage.fake.change(|world| world.maintenance.clear());
+    assert!(stage.browser.get(TEST).await.text().contains("Test the fencing of node1, node3"));
+    assert_eq!(stage.browser.submit(TEST, TEST, &[]).await.status, StatusCode::UNPROCESSABLE_ENTITY);
+    let task = stage.done(TEST, TEST, &[("type-name", "alpha")]).await.location.expect("task");
     stage.browser.wait_for(&task, "task-done").await;
     let turns = stage.fake.change(|world| world.maintenance.clone());
     assert_eq!(turns, ["standby node1", "unstandby node1", "standby node3", "unstandby node3"]);
-    let rest = stage.browser.get(TEST).await.text();
-    assert!(rest.contains("Test the fencing of node2") && !rest.contains("node1"), "{rest}");
 }
 
 #[tokio::test]
 async fn rejected_login_is_named_and_saved_only_on_request() {
     let mut stage = stage(Fake::new(), &["node1", "node2", "node3"]).await;
     stage.fake.change(|world| world.fence_error = Some("Failed: Unable to obtain correct plug status".into()));
-    let refused = stage.browser.submit(FORM, FORM, &filled("bmc3", &[])).await;
+    let refused = stage.browser.submit(FORM, FORM, &filled("bmc3", &[("keep-password", "1")])).await;
     assert!(refused.text().contains("rejects the login of fencer"), "{}", refused.text());
     assert!(refused.body.contains("value=\"bmc3\"") && refused.body.contains("save-anyway"));
     assert!(!refused.body.contains("sesame") && !stage.conf("node1").contains("bmc-"));
 
-    let mut again = filled("bmc3", &[("kept", "1"), ("untested", "1")]);
-    again.retain(|(name, _)| *name != "a-password");
-    stage.done(FORM, FORM, &again).await;
+    crate::support::forms::Form::with(&refused, "a-password").set("untested", "1").send(&mut stage.browser).await;
     assert!(stage.conf("node1").contains("bmc-node3"));
 }
 

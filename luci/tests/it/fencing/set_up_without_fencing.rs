@@ -50,6 +50,26 @@ async fn guide_is_completed_without_fencing() {
 }
 
 #[tokio::test]
+async fn choice_is_remembered_also_with_a_token_of_ones_own_and_the_defaults_follow_it() {
+    for token in [None, Some("8000")] {
+        let mut stage = pair(&["node1", "node2"]).await;
+        if let Some(token) = token {
+            let network = "/clusters/alpha/configure/network";
+            stage.done(network, network, &[("section", "totem"), ("a-token", token)]).await;
+        }
+        stage.done(&format!("{FORM}?fencing=none"), FORM, &[("fencing", "none")]).await;
+        assert!(stage.conf("node1").contains(&format!("token=\"{}\"", token.unwrap_or("500"))));
+        stage.browser.wait_for(GUIDE, "choice-none\" data-in-use=\"true\"").await;
+        for (template, default) in [("nginx", "0"), ("samba", "")] {
+            let page = stage.browser.get(&format!("{TEMPLATE}?template={template}")).await;
+            assert_eq!(crate::support::forms::Form::with(&page, WITHOUT.0).get(WITHOUT.0), Some(default));
+        }
+        stage.add_service("files").await;
+        assert!(stage.browser.get(GUIDE).await.text().contains("these services stay down: files"));
+    }
+}
+
+#[tokio::test]
 async fn template_offers_it_but_never_chooses_it() {
     let mut stage = pair(&["node1", "node2"]).await;
     let offered = review(&mut stage, &[]).await;

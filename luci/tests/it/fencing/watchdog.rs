@@ -53,8 +53,9 @@ async fn third_node_is_deleted_only_after_the_watchdog() {
     let (delete, confirmed) = ("/clusters/alpha/nodes/node3/delete", [("confirmed", "yes"), ("type-name", "node3")]);
     let page = stage.browser.get(delete).await;
     assert!(page.text().contains("ccs --rmwatchdog") && !page.body.contains("type-name"), "{}", page.text());
-    assert_eq!(stage.browser.submit(PAGE, delete, &confirmed).await.status, StatusCode::CONFLICT);
+    assert_eq!(stage.browser.submit(PAGE, delete, &confirmed).await.status, StatusCode::UNPROCESSABLE_ENTITY);
     assert!(stage.fake.change(|world| world.nodes["node3"].running));
+    assert!(page.body.contains("href=\"/clusters/alpha/fence-devices/watchdog/delete\""), "a way on");
 
     stage.done(PAGE, "/clusters/alpha/fence-devices/watchdog/delete", &[("detach", "on")]).await;
     let task = stage.done(delete, delete, &confirmed).await.location.expect("task");

@@ -19,7 +19,7 @@ async fn audit_log_can_be_exported_with_the_same_selection_and_rights() {
     let mut stage = stage(Fake::new(), &["node1"]).await;
     stage.add_service("web").await;
     let file = stage.browser.get("/audit/file?format=csv&cluster=alpha").await;
-    assert!(file.body.starts_with("at,user,address,cluster,action,object,detail,result\r\n"), "{}", file.body);
+    assert!(file.body.starts_with("\u{feff}at,user,address,cluster,action,object,detail,result\r\n"), "{}", file.body);
     assert!(file.body.contains("\"change-configuration\"") && !file.body.contains("\"set-up\""), "{}", file.body);
     let text = stage.browser.get("/audit/file?format=json").await.body;
     let entries: Vec<serde_json::Value> = serde_json::from_str(&text).expect("JSON");

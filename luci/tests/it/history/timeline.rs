@@ -5,7 +5,7 @@ use std::fs;
 use std::sync::Arc;
 
 use axum::http::{StatusCode, header};
-use backend::repo::history::event_kinds::{CLIENTS_SERVED, CLIENTS_UNCHECKED, CLIENTS_UNSERVED};
+use backend::repo::history::event_kinds::{CLIENTS_SERVED, CLIENTS_UNCHECKED, CLIENTS_UNSERVED, SERVICE_DOWN};
 use backend::repo::history::events::ReceivedEvents;
 use futures_util::future::try_join_all;
 use model::ids::{NodeName, ServiceName, Time};
@@ -98,7 +98,7 @@ async fn what_was_chosen_is_taken_along_as_csv_and_as_json() {
     assert_eq!(of(header::CONTENT_TYPE), "text/csv; charset=utf-8");
     assert_eq!(of(header::CONTENT_DISPOSITION), "attachment; filename=\"alpha-events.csv\"");
     let lines: Vec<&str> = csv.body.split_terminator("\r\n").collect();
-    assert_eq!(lines[0], "at,severity,kind,about_kind,about,text,reason");
+    assert_eq!(lines[0], "\u{feff}at,severity,kind,about_kind,about,text,reason");
     assert_eq!(lines.len(), 2, "{}", csv.body);
     // A spreadsheet must not evaluate any cell as a formula.
     let (at, rest) = lines[1].split_once("Z\",").expect("a time");
@@ -128,7 +128,7 @@ fn every_kind_of_fact_belongs_to_one_group_of_the_timeline() {
     let (_, body) = source.split_once("pub enum FactKind {").expect("the kinds");
     let (body, _) = body.split_once('}').expect("their end");
     let names = body.lines().map(str::trim).filter(|line| !line.starts_with("//") && !line.is_empty());
-    let of_luci = [CLIENTS_UNSERVED, CLIENTS_SERVED, CLIENTS_UNCHECKED].map(str::to_owned);
+    let of_luci = [CLIENTS_UNSERVED, CLIENTS_SERVED, CLIENTS_UNCHECKED, SERVICE_DOWN].map(str::to_owned);
     let kinds: BTreeSet<String> = names.map(|name| kebab(name.trim_end_matches(','))).chain(of_luci).collect();
     let grouped: Vec<&str> = GROUPS.iter().flat_map(|(.., kinds)| kinds.names()).collect();
     assert_eq!(grouped.iter().map(|kind| (*kind).to_owned()).collect::<BTreeSet<_>>(), kinds);

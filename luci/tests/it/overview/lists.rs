@@ -212,7 +212,11 @@ async fn unfenced_node_is_deleted_neither_by_the_form_nor_by_the_api() {
     stage.browser.wait_for(&format!("{HERE}/nodes"), "acknowledge-fence").await;
     let confirmed = [("confirmed", "yes"), ("type-name", "node1")];
     let page = stage.browser.submit(DOMAIN, &format!("{HERE}/nodes/node1/delete"), &confirmed).await;
-    assert!(page.status == StatusCode::CONFLICT && page.text().contains("must be fenced first"), "{}", page.text());
+    assert!(
+        page.status == StatusCode::UNPROCESSABLE_ENTITY && page.text().contains("must be fenced first"),
+        "{}",
+        page.text()
+    );
     let mut script = Script::new(&stage.luci, Role::Administrator).await;
     let (status, body) = script.ask("DELETE", "/api/v1/clusters/alpha/nodes/node1", serde_json::Value::Null).await;
     assert!(status == StatusCode::CONFLICT && body.to_string().contains("node1 must be fenced first"), "{body}");
@@ -233,12 +237,14 @@ async fn service_without_fencing_can_be_restarted_beside_an_unfenced_node() {
 }
 
 #[tokio::test]
-async fn proven_device_fails_with_a_scheduled_check() {
+async fn proven_device_is_a_problem_while_it_does_not_respond_to_the_members() {
     let mut stage = empty().await;
     fill(&mut stage, 3).await;
-    stage.fake.change(|world| world.fence_error = Some("Unable to connect/login to fencing device".into()));
-    stage.done("/clusters/alpha/checks", "/clusters/alpha/checks", &[]).await;
-    stage.browser.wait_for("/clusters/alpha/fence-devices", "data-state=\"failed\"").await;
+    let method =
+        serde_json::json!({ "node": "node1", "method": "power", "devices": "apc", "state": "silent", "by": "node2" });
+    let evidence = serde_json::from_value(serde_json::json!({ "fencing": [method] })).expect("evidence");
+    stage.fake.change(|world| world.evidence = Some(evidence));
+    stage.browser.wait_for("/clusters/alpha/fence-devices", "device not responding").await;
     assert_eq!(rows(&mut stage, "fence-devices").await[0], "fence-device-apc: failed");
 }
 

@@ -304,7 +304,7 @@ async fn joining_a_node_asks_first_only_if_a_service_fails_back() {
         browser.wait_for(&page, "data-test=\"join\"").await;
         browser.wait_for("/clusters/alpha/services/service:web", "web is running on node2").await;
         let answer = browser.submit(&page, &join, &[]).await;
-        assert_eq!(answer.location.as_deref() == Some(join.as_str()), asks, "{node}");
+        assert_eq!(answer.hidden("confirmed").is_some(), asks, "{node}");
         assert_eq!(fake.change(|world| world.nodes[node].running), !asks);
         assert_eq!(browser.get(&join).await.text().contains("web will move to node1."), asks);
     }
@@ -360,12 +360,12 @@ async fn message_of_a_request_ends_red_with_the_cause() {
 }
 
 #[tokio::test]
-async fn refused_restore_shows_the_version_with_the_reason() {
+async fn refused_restore_shows_the_differences_with_the_reason() {
     let mut stage = cluster(2, 3).await;
     let version = "/clusters/alpha/configure/versions/1";
     stage.fake.change(|world| world.services.clear());
     let token = stage.browser.wait_for(HERE, "is enabled but not available").await.hidden("csrf").expect("token");
-    let page = stage.browser.post(&format!("{version}/bring-back"), &[("csrf", &token), ("base", "1")]).await;
+    let page = stage.browser.post(&format!("{version}/bring-back"), &[("csrf", &token), ("base", "1-0")]).await;
     assert_eq!(page.status, StatusCode::UNPROCESSABLE_ENTITY);
-    assert!(page.body.contains("data-test=\"form-error\"") && page.body.contains("conf-text"), "{}", page.text());
+    assert!(page.body.contains("data-test=\"form-error\"") && page.text().contains("to 1"), "{}", page.text());
 }

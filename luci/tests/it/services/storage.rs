@@ -171,7 +171,7 @@ async fn sbd_is_set_up_on_an_unused_disk_and_its_state_is_shown() {
     stage.browser.wait_for(PAGE, "Fencing takes 40 s.").await;
     let page = stage.browser.get(PAGE).await;
     assert!(!page.body.contains("sbd-problem") && !page.body.contains("use-disk"), "{}", page.text());
-    let guide = stage.browser.wait_for("/clusters/alpha/set-up", "choice-sbd\" data-in-use=\"true\"").await;
+    let guide = stage.browser.wait_for("/clusters/alpha/set-up", "choice-watchdog\" data-in-use=\"true\"").await;
     assert!(!guide.text().contains("Set up watchdog") && !guide.text().contains("Set up SBD"), "{}", guide.text());
     stage.fake.change(|world| drop(world.storage_steps.pop()));
     stage.browser.wait_for(PAGE, "sbd is not running on node2").await;

@@ -105,6 +105,7 @@ async fn accounts(repo: &Repo, out: &mut Transcript) -> UserId {
     let preferences = Preferences { theme: Theme::Dark, language: Some(Language::Traditional), lines: 20 };
     said!(out, repo.set_preferences(bob, &preferences));
     assert!(said!(out, repo.set_password("carol", "own")));
+    said!(out, repo.set_disabled(bob, false));
     said!(out, repo.user(bob));
     let names: Vec<String> = said!(out, repo.users()).into_iter().map(|user| user.name).collect();
     assert_eq!(names, ["Admin", "bob", "Carol"]);
@@ -252,6 +253,8 @@ async fn clusters(repo: &Repo, out: &mut Transcript) -> (ClusterId, NodeRow) {
     assert!(said!(out, repo.add_node(Some(cluster), &new)).is_none(), "it has one of this name");
     said!(out, repo.set_fingerprint(node, "print"));
     said!(out, repo.set_paired(node, 5));
+    let paired = repo.node(node).await.expect("read").expect("a node");
+    said!(out, repo.set_endpoint(&paired));
     said!(out, repo.store_report(node, &report(), 6));
     said!(out, repo.node(node));
     said!(out, repo.store_silence(node, 7, "not responding"));
@@ -293,10 +296,14 @@ async fn history(repo: &Repo, out: &mut Transcript, cluster: ClusterId, bob: Use
     said!(out, repo.conf_by_digest(cluster, &"digest3".to_owned().into()));
     assert_eq!(said!(out, repo.confs(cluster)).len(), 2);
     assert_eq!(said!(out, repo.latest_confs(cluster, 1)).len(), 1);
+    let StoredConf { version, digest, text, .. } = conf(2, true);
+    let document = serde_json::from_value(serde_json::json!({ "version": version, "digest": digest, "text": text }));
+    let found = repo.store_found_conf(cluster, document.expect("a document"), &"node1".into()).await.expect("stored");
+    assert_eq!(found.message.as_str(), "changed outside luci; read from node1");
     said!(out, repo.begin_draft(cluster, bob, ConfVersion(2)));
     said!(out, repo.begin_draft(cluster, bob, ConfVersion(3)));
     let content = StepContent::Text("<cluster/>".into());
-    let steps = [DraftStep { message: "text".into(), sentence: None, subjects: vec!["cluster".into()], content }];
+    let steps = [DraftStep { message: "text".into(), sentence: None, content }];
     said!(out, repo.set_draft(cluster, bob, ConfVersion(2), &steps));
     said!(out, repo.draft(cluster, bob));
     assert_eq!(said!(out, repo.drafted(cluster)).len(), 1);

@@ -22,6 +22,8 @@ use tower::ServiceExt as _;
 /// Timeout for any expected event.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 
+pub(crate) const CONFIRM: (&str, &str) = ("confirmed", "yes");
+
 /// luci with its state folder.
 pub(crate) struct TestApp {
     pub(crate) app: App,
@@ -365,17 +367,25 @@ impl Browser {
         (task, done)
     }
 
-    /// Opens a page and submits its form with the page's token and base version.
+    /// Opens a page and submits its form with the page's token and base version. With the field `CONFIRM`, it also
+    /// confirms the question that follows.
     pub(crate) async fn submit(&mut self, page: &str, to: &str, fields: &[(&str, &str)]) -> Answer {
         let form = self.get(page).await;
         assert_eq!(form.status, StatusCode::OK, "{page}: {}", form.text());
         let token = form.hidden("csrf").expect("form token");
-        let base = form.hidden("base");
-        let mut all: Vec<(&str, &str)> = fields.to_vec();
+        let mut all: Vec<(&str, &str)> = fields.iter().copied().filter(|field| *field != CONFIRM).collect();
         all.push(("csrf", &token));
-        if let Some(base) = &base {
-            all.push(("base", base));
+        let hidden = ["base", "theirs"].map(|name| Some((name, form.hidden(name)?)));
+        all.extend(hidden.iter().flatten().map(|(name, value)| (*name, value.as_str())));
+        let mut confirmed = form.hidden("confirmed");
+        if confirmed.is_none() && fields.contains(&CONFIRM) {
+            let question = self.post(to, &all).await;
+            confirmed = question.hidden("confirmed");
+            if confirmed.is_none() {
+                return question;
+            }
         }
+        all.extend(confirmed.as_deref().map(|digest| ("confirmed", digest)));
         self.post(to, &all).await
     }
 

@@ -3,6 +3,7 @@
 
 pub(crate) mod console;
 pub(crate) mod first_screen;
+pub(crate) mod forms;
 pub(crate) mod kept_api;
 pub(crate) mod postgres;
 pub(crate) mod program;

@@ -90,7 +90,9 @@ impl User {
             rest.split('"').next().map(str::to_owned)
         };
         let (csrf, base) = (hidden("csrf").unwrap_or_default(), hidden("base").unwrap_or_default());
-        let fields = [fields, &[("csrf", csrf.as_str()), ("base", base.as_str())]].concat();
+        let confirmed = hidden("confirmed");
+        let mut fields = [fields, &[("csrf", csrf.as_str()), ("base", base.as_str())]].concat();
+        fields.extend(confirmed.as_deref().map(|digest| ("confirmed", digest)));
         let request = self.client.post(format!("{}{to}", self.root)).header("origin", &self.root);
         request.form(&fields).send().await.expect("an answer")
     }

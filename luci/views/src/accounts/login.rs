@@ -13,6 +13,7 @@ pub struct LoginPage {
     pub error: Option<Text>,
     /// No account exists yet; the user must open the one-time setup link.
     pub fresh: bool,
+    pub has_new_password: bool,
 }
 
 /// The second step of a login.

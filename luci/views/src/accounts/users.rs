@@ -28,7 +28,9 @@ pub(crate) fn choice(chosen: Option<Role>) -> Vec<(&'static str, &'static str, b
 pub struct UserLine {
     pub name: String,
     pub everywhere: &'static str,
-    pub clusters: Vec<String>,
+    /// Each cluster with the role on it.
+    pub clusters: Vec<(String, &'static str)>,
+    pub is_disabled: bool,
     pub factor: bool,
 }
 
@@ -37,15 +39,16 @@ impl UserLine {
         let &AccountSummary { ref user, ref grants, ref tags, has_factor: factor } = account;
         let named = clusters.iter().filter_map(|cluster| {
             if let Some(tags) = tags.get(&cluster.id) {
-                return Some(format!("{} ({}): {}", cluster.name, tags::write(tags), Role::Operator.name()));
+                return Some((format!("{} ({})", cluster.name, tags::write(tags)), Role::Operator.name()));
             }
             let role = grants.get(&cluster.id)?;
-            Some(format!("{}: {}", cluster.name, role.name()))
+            Some((cluster.name.clone(), role.name()))
         });
         Self {
             name: user.name.clone(),
             everywhere: user.everywhere.map_or("none", Role::name),
             clusters: named.collect(),
+            is_disabled: user.is_disabled,
             factor,
         }
     }
@@ -137,6 +140,7 @@ pub struct UserPage {
     pub factor_since: Option<String>,
     pub everywhere: Option<Role>,
     pub roles: Vec<ClusterRole>,
+    pub is_disabled: bool,
     pub sessions: Vec<SessionLine>,
     pub tokens: Vec<TokenRow>,
     pub errors: FormErrors,

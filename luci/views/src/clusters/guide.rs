@@ -55,6 +55,8 @@ pub struct Guide {
     /// The administrator has chosen that, and no service waits for fencing.
     pub without_fencing: bool,
     pub has_one_node: bool,
+    /// Nothing fences a node that loses power together with its fence device.
+    pub lacks_watchdog: bool,
 }
 
 /// The data that determines which steps are complete.
@@ -86,7 +88,9 @@ impl Guide {
                 (false, false) => Badge { kind: Kind::Off, word: "later" },
             };
         }
-        Self { steps, without_fencing, has_one_node: found.nodes().len() == 1 }
+        let mut devices = conf.into_iter().flat_map(|conf| &conf.fence_devices);
+        let lacks_watchdog = !devices.any(|device| [watchdog::AGENT, sbd::AGENT].contains(&device.agent.as_str()));
+        Self { steps, without_fencing, has_one_node: found.nodes().len() == 1, lacks_watchdog }
     }
 
     pub fn done(&self) -> usize {
@@ -181,6 +185,8 @@ impl GuideInput<'_> {
     fn devices(&self) -> GuideStep {
         let count = self.conf.map_or(0, |conf| conf.fence_devices.len());
         let done = count > 0 || self.is_without_fencing();
+        let waiting = self.conf.into_iter().flat_map(Conf::services_that_wait_for_fencing);
+        let waiting = Vec::from_iter(waiting.map(|service| service.name.bare())).join(", ");
         let text = match count {
             _ if self.is_without_fencing() => {
                 sentence!(
@@ -188,6 +194,11 @@ impl GuideInput<'_> {
                      another node."
                 )
             }
+            0 if !waiting.is_empty() => sentence!(
+                "If their node fails, these services stay down: {waiting}. Set up fencing, or let each of them fail \
+                 over without fencing on its Settings tab.",
+                waiting
+            ),
             0 => sentence!(
                 "A failed node must be powered off before its services can start on another node. You can set \
                      up the BMCs and watchdogs of all nodes in a single form."
@@ -216,6 +227,7 @@ impl GuideInput<'_> {
         // sbd and rgmanager cannot use the same watchdog.
         let is_watchdog_free = !has_watchdog && !has_sbd;
         let watchdog = is_watchdog_free.then_some(watchdog);
+        let sbd = is_watchdog_free.then(|| self.way("Set up SBD", "/storage?sbd=true"));
         let is_open = self.conf.is_some_and(|conf| !conf.has_fence_methods() && !conf.is_set_up_without_fencing());
         let no_fencing = is_open.then(|| self.way("Continue without fencing", "/set-up-fencing?fencing=none"));
         vec![
@@ -225,7 +237,7 @@ impl GuideInput<'_> {
                 text: "A power switch, a BMC (IPMI, iLO, iDRAC) or a hypervisor powers the node off within \
                     seconds. If the device loses power together with the node, services stay down until you confirm \
                     that the node is off.",
-                in_use: has_device && !has_watchdog,
+                in_use: has_device,
                 ways: vec![device],
             },
             GuideChoice {
@@ -233,30 +245,10 @@ impl GuideInput<'_> {
                 title: "Watchdog",
                 text: "A node that hangs or loses quorum is reset by its own watchdog, so no fence device is \
                      needed, and recovery works even if the node loses all power. Every recovery waits about half \
-                     a minute, and a two-node cluster needs a witness.",
-                in_use: has_watchdog && !has_device,
-                ways: watchdog.iter().cloned().collect(),
-            },
-            GuideChoice {
-                id: "both",
-                title: "Both (recommended)",
-                text: "With the fence device, services are recovered within seconds. If the device does not \
-                     respond, the watchdog resets the node instead.",
-                in_use: has_device && has_watchdog,
-                ways: if has_device {
-                    watchdog.into_iter().collect()
-                } else {
-                    vec![self.way("Set up fencing", "/set-up-fencing")]
-                },
-            },
-            GuideChoice {
-                id: "sbd",
-                title: "Shared disk (SBD)",
-                text: "With SBD, a node resets itself when it reads a fence request from a small shared disk, or \
-                     loses access to that disk. SBD handles the same failures as watchdog fencing and replaces \
-                     it, but does not need a witness in a two-node cluster.",
-                in_use: has_sbd,
-                ways: is_watchdog_free.then(|| self.way("Set up SBD", "/storage?sbd=true")).into_iter().collect(),
+                     a minute, and a two-node cluster needs a witness or a shared disk (SBD). We recommend a \
+                     watchdog in addition to a fence device.",
+                in_use: has_watchdog || has_sbd,
+                ways: watchdog.into_iter().chain(sbd).collect(),
             },
             GuideChoice {
                 id: "none",

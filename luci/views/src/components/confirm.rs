@@ -28,9 +28,48 @@ pub struct ConfirmPage {
     pub commands: Vec<String>,
     pub back: String,
     pub error: Option<Text>,
+    /// For an impossible action: the label and the address of the page that removes the obstacle.
+    pub way_on: Option<(Text, String)>,
+}
+
+/// Identifies what a question has shown. Estimated times are left out, because they do not change its meaning.
+pub fn digest<'a>(texts: impl IntoIterator<Item = &'a Text>, values: impl IntoIterator<Item = &'a str>) -> String {
+    let words = |text: &Text| match text.sentence() {
+        Some(sentence) => {
+            let values = sentence.args.iter().filter(|(name, _)| *name != "time").map(|(_, value)| value.to_string());
+            Vec::from_iter(values.chain([sentence.id.to_string()])).join("\n")
+        }
+        None => text.to_string(),
+    };
+    let parts = texts.into_iter().map(words).chain(values.into_iter().map(str::to_owned));
+    model::conf::digest(&Vec::from_iter(parts).join("\n")).0
 }
 
 impl ConfirmPage {
+    /// A question that needs only a click. Its button repeats the heading.
+    pub fn new(shell: Shell, heading: Text, paragraphs: Vec<Text>, action: String, back: String) -> Self {
+        Self {
+            shell,
+            button: heading.clone(),
+            heading,
+            paragraphs,
+            action,
+            danger: true,
+            type_name: None,
+            base: None,
+            hidden: Vec::new(),
+            commands: Vec::new(),
+            back,
+            error: None,
+            way_on: None,
+        }
+    }
+
+    pub fn digest(&self) -> String {
+        let hidden = self.hidden.iter().map(|(_, value)| value.as_str());
+        digest([&self.heading].into_iter().chain(&self.paragraphs), hidden.chain(self.type_name.as_deref()))
+    }
+
     /// Only says why the action is impossible.
     pub fn refused(self, why: Text) -> Self {
         Self { paragraphs: Vec::new(), commands: Vec::new(), action: String::new(), error: Some(why), ..self }

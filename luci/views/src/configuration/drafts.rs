@@ -1,7 +1,8 @@
 //! The draft review, and the rollout of a version to the nodes.
 
 use askama::Template;
-use backend::app::configuration::drafts::ConcurrentChanges;
+use backend::app::configuration::conflicts::ConcurrentChanges;
+use backend::app::configuration::form_base::FormBase;
 use backend::language::filters;
 use backend::watcher::Snapshot;
 use model::ids::ConfVersion;
@@ -30,7 +31,7 @@ pub struct ReviewPage {
     pub shell: Shell,
     pub head: HeadPanel,
     pub cluster: String,
-    pub base: String,
+    pub base: FormBase,
     /// The page on which the change began: as a hidden field, and as a link.
     pub origin: String,
     pub back: String,
@@ -50,6 +51,17 @@ pub struct ReviewPage {
     pub predictions: DraftPrediction,
     pub weak_points: survival::DraftWeakPoints,
     pub errors: FormErrors,
+}
+
+/// Asks what to keep after a form was saved while somebody else had changed its object.
+#[derive(Debug, Template)]
+#[template(path = "configuration/conflict.html")]
+pub struct ConflictPage {
+    pub shell: Shell,
+    pub moved: ConcurrentChanges,
+    pub action: String,
+    pub kept_form: String,
+    pub back: String,
 }
 
 /// Rollout state of a version on one node.

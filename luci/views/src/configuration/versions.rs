@@ -1,6 +1,7 @@
 //! Versions of the configuration: list, comparison, and cluster.conf as text.
 
 use askama::Template;
+use backend::app::configuration::form_base::FormBase;
 use backend::language::filters;
 use backend::repo::configuration::versions::{ConfEntry, ConfOrigin};
 use backend::repo::history::retention::VERSIONS_KEPT;
@@ -118,7 +119,7 @@ pub struct VersionPage {
     pub rollout: super::drafts::RolloutPanel,
     /// Set if the version is the current one and has changed failover domains.
     pub moves: Option<preferred::MovesPanel>,
-    pub base: String,
+    pub base: FormBase,
 }
 
 #[derive(Debug, Template)]
@@ -130,9 +131,7 @@ pub struct TextPage {
     pub text: String,
     pub message: String,
     pub findings: Vec<FindingLine>,
-    pub base: String,
-    /// Identifies the text that the page was opened with: a draft changes without a new version.
-    pub digest: String,
+    pub base: FormBase,
     pub errors: FormErrors,
 }
 

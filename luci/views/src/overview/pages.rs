@@ -46,8 +46,10 @@ pub struct LastChange {
     at: String,
     /// The version that undoes it.
     pub before: ConfVersion,
-    /// Set if the change was made outside luci, so that its message does not describe it.
-    pub undescribed: Option<ConfVersion>,
+    pub version: ConfVersion,
+    /// It was made on a node, so its message does not say what has changed.
+    pub is_undescribed: bool,
+    pub can_undo: bool,
 }
 
 impl LastChange {
@@ -60,8 +62,16 @@ impl LastChange {
         let before = accepted.find(|before| before.version < last.version)?.version;
         let message = last.message.clone();
         let author = last.author.clone();
-        let undescribed = (last.origin == ConfOrigin::Node).then_some(last.version);
-        Some(Self { message, author, at: crate::time(last.at), before, undescribed })
+        let is_undescribed = last.origin == ConfOrigin::Node;
+        Some(Self {
+            message,
+            author,
+            at: crate::time(last.at),
+            before,
+            version: last.version,
+            is_undescribed,
+            can_undo: true,
+        })
     }
 
     /// Replaces the message with the differences.

@@ -319,8 +319,12 @@ impl RestorePage {
 
     fn heading(&self) -> Text {
         let name = &self.service;
-        if self.is_test { sentence!("Test a restore of {name}", name) } else { sentence!("Restore {name}", name) }
-            .into()
+        let stays = self.fields.iter().any(|field| field.name == "stay" && !field.value.is_empty());
+        Text::from(match self.is_test {
+            true if stays => sentence!("Get a table of {name} back", name),
+            true => sentence!("Test a restore of {name}", name),
+            false => sentence!("Restore {name}", name),
+        })
     }
 
     fn action(&self) -> String {

@@ -11,8 +11,8 @@ use crate::Shell;
 /// What requests of one kind do.
 #[derive(Debug)]
 pub struct Effect {
-    heading: Text,
-    text: &'static str,
+    pub heading: Text,
+    pub text: &'static str,
     /// The commands that do the same, one per line.
     commands: String,
 }
@@ -72,7 +72,19 @@ impl Effect {
             let Command::Relocate { service, to: Some(node), .. } = command else { return false };
             status.and_then(|status| status.service(service)).is_some_and(|it| it.owner.as_ref() == Some(node))
         };
-        if commands.iter().all(stays) { Self { text: "The service already runs on this node.", ..self } } else { self }
+        let is_database = |name| status.and_then(|status| status.service(name)).is_some_and(|it| it.database.is_some());
+        let heading = match commands {
+            [Command::Relocate { service, to, .. }] if is_database(service) => match (service.bare(), to) {
+                (name, Some(node)) => sentence!("Switch the primary of {name} to {node}", name, node).into(),
+                (name, None) => sentence!("Switch the primary of {name}", name).into(),
+            },
+            _ => self.heading,
+        };
+        if commands.iter().all(stays) {
+            Self { text: "The service already runs on this node.", heading, ..self }
+        } else {
+            Self { heading, ..self }
+        }
     }
 }
 
@@ -87,4 +99,5 @@ pub struct EffectPage {
     pub action: String,
     pub hidden: Vec<(&'static str, String)>,
     pub back: String,
+    pub error: Option<Text>,
 }

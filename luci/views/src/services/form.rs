@@ -67,30 +67,6 @@ impl Selector<'_> {
 }
 
 impl ServiceForm {
-    /// Attributes that differ from another form. Stored values stay in this form, so submitting it again does not undo
-    /// changes that others made in the meantime.
-    pub fn differing(&self, other: &Self) -> Vec<(&'static str, String)> {
-        let flag = |set: bool| if set { "1" } else { "0" }.to_owned();
-        let rows = [
-            ("autostart", flag(self.autostart), flag(other.autostart)),
-            ("exclusive", flag(self.exclusive), flag(other.exclusive)),
-            ("require_fencing", flag(!self.skips_fencing), flag(!other.skips_fencing)),
-            ("overlap", flag(self.overlaps), flag(other.overlaps)),
-            ("domain", self.domain.clone(), other.domain.clone()),
-            ("recovery", self.recovery.clone(), other.recovery.clone()),
-            ("max_restarts", self.max_restarts.clone(), other.max_restarts.clone()),
-            ("restart_expire_time", self.restart_expire_time.clone(), other.restart_expire_time.clone()),
-            ("depend", self.depend.join(", "), other.depend.join(", ")),
-            ("after", self.after.join(", "), other.after.join(", ")),
-            ("memory", self.memory.clone(), other.memory.clone()),
-            ("cpus", self.cpus.clone(), other.cpus.clone()),
-            ("copies", flag(self.copies), flag(other.copies)),
-            ("needs", self.needs.join(", "), other.needs.join(", ")),
-            ("targets", self.targets.clone(), other.targets.clone()),
-        ];
-        rows.into_iter().filter(|(_, own, theirs)| own != theirs).map(|(name, _, theirs)| (name, theirs)).collect()
-    }
-
     /// For a new service.
     pub fn empty(conf: &Conf) -> Self {
         Self {

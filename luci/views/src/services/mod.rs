@@ -95,6 +95,8 @@ pub struct ServicePanel {
     pub offers: Offers,
     /// Why all buttons are disabled, if they are.
     pub blocked: Option<String>,
+    /// The cluster runs, and has no such service: it exists only in a draft, or was deleted.
+    pub is_inactive: bool,
     pub csrf: String,
     pub requests: RequestsPanel,
     /// What could go wrong at its next failover. The panel itself shows the present state.
@@ -140,6 +142,7 @@ impl ServicePanel {
             cluster: cluster.to_owned(),
             name: name.to_string(),
             badge: status.filter(|_| live.is_some()).map_or(badge::UNKNOWN, badge::of_service),
+            is_inactive: live.is_some() && status.is_none(),
             was: status.filter(|_| live.is_none()).map(|status| status.state.name()),
             flags: status.map(flags).unwrap_or_default(),
             owner: status.map_or(NameOrLabel::Word("unknown"), owner_text),
@@ -261,8 +264,6 @@ pub struct ServicePage {
     pub containers: Option<containers::ContainersCard>,
     pub files: Option<files::FilesCard>,
     pub balancer: Option<super::resources::balancer::BalancerCard>,
-    /// Entered values that were not saved: attribute and value.
-    pub entered: Vec<(&'static str, String)>,
     pub base: String,
     pub errors: FormErrors,
 }

@@ -39,5 +39,5 @@ fn creation_of_a_database_can_be_undone_after_the_cluster_has_recorded_its_id() 
         entry(1, "anna", ConfOrigin::Luci),
     ];
     let change = LastChange::new(&versions, 0).unwrap();
-    assert_eq!((change.before, change.undescribed), (ConfVersion(1), None));
+    assert_eq!((change.before, change.is_undescribed), (ConfVersion(1), false));
 }

@@ -100,15 +100,19 @@ pub fn edits(document: &Document, devices: &[PowerDevice], watchdog: Option<&Att
     edits
 }
 
-/// A device with this name that has another type, or fences other nodes, stays as it is: the edit then fails.
+/// A device with this name is changed if it is the same device: one that these nodes use, one at the same address, or
+/// the unused one of a node that was deleted. Any other stays as it is, and the edit then fails.
 fn define(document: &Document, device: &PowerDevice) -> Edit {
     let PowerDevice { name, agent, attributes, nodes } = device.clone();
     let mut all = document.select("/cluster/fencedevices/fencedevice").into_iter();
     let has = |id, key, value: &str| document.attribute(id, key) == Some(value);
-    let mut methods = nodes.iter().filter_map(|(node, _)| MethodSpec::read(document, node)).flatten();
-    if all.any(|id| has(id, "name", &name) && has(id, "agent", &agent))
-        && methods.any(|method| method.devices.iter().any(|one| one.device == name))
-    {
+    let uses = |methods: &[MethodSpec]| methods.iter().flat_map(|method| &method.devices).any(|one| one.device == name);
+    let users =
+        Vec::from_iter(methods(document).into_iter().filter(|(_, methods)| uses(methods)).map(|(node, _)| node));
+    let is_own = |node: &NodeName| users.contains(node) || (users.is_empty() && name.ends_with(&format!("-{node}")));
+    let existing = all.find(|id| has(*id, "name", &name) && has(*id, "agent", &agent));
+    let has_address = |id| attributes.get("ip").is_some_and(|address| has(id, "ip", address));
+    if existing.is_some_and(|id| nodes.iter().any(|(node, _)| is_own(node)) || has_address(id)) {
         change(name, attributes)
     } else {
         Edit::AddFenceDevice { name, agent, attributes }

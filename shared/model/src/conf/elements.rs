@@ -992,6 +992,11 @@ pub const ELEMENTS: &[Element] = &[
                 "Assume at startup that nodes without a fence method are off. Dangerous: can corrupt data.",
             ),
             switch(
+                "no_fencing",
+                "Records that the cluster was set up without fencing, so that the console proposes failover without \
+                 fencing for new services. It does not change how any service fails over.",
+            ),
+            switch(
                 "require_witness",
                 "After fencing a node, recover its services only when the node has rebooted or an \
                      administrator has confirmed that it is off.",

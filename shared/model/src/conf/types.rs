@@ -158,6 +158,9 @@ pub struct FenceDaemon {
     /// Accept fence methods that only cut off storage, although services have floating IP addresses. Default off.
     #[serde(default)]
     pub allow_storage_fencing: bool,
+    /// The administrator has chosen the set-up without fencing. Only forms and advice depend on it.
+    #[serde(default)]
+    pub no_fencing: bool,
 }
 
 /// `<clusternode>`.

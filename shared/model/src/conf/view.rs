@@ -235,6 +235,7 @@ impl Reader<'_> {
             witness_timeout_s: 600,
             no_fast_detection: false,
             allow_storage_fencing: false,
+            no_fencing: false,
         };
         let Some(element) = self.document.select("/cluster/fence_daemon").first().copied() else { return default };
         let post_join_delay_s = match self.text(element, "post_join_delay") {
@@ -252,6 +253,7 @@ impl Reader<'_> {
             witness_timeout_s: self.number(element, "witness_timeout").unwrap_or(default.witness_timeout_s),
             no_fast_detection: self.text(element, "fast_detection").is_some_and(|text| !is_true(text)),
             allow_storage_fencing: self.switch(element, super::cluster::unsafe_fencing::ALLOW_STORAGE_FENCING),
+            no_fencing: self.switch(element, super::cluster::without_fencing::NO_FENCING),
         }
     }
 

@@ -151,7 +151,10 @@ impl Procedure for PairNode {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Pairing a node of {cluster}", cluster = called(cluster))
+        match self.node.as_str() {
+            "" => sentence!("Pairing a node of {cluster}", cluster = called(cluster)),
+            node => sentence!("Pairing {node} of {cluster}", node, cluster = called(cluster)),
+        }
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {

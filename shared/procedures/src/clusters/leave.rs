@@ -111,7 +111,7 @@ impl Procedure for DeleteNode {
     type Step = Step;
 
     fn title(&self, cluster: Option<&str>) -> Sentence {
-        sentence!("Deleting a node from {cluster}", cluster = called(cluster))
+        sentence!("Deleting {node} from {cluster}", node = self.node, cluster = called(cluster))
     }
 
     fn stages(&self) -> Vec<Stage<Step>> {
@@ -170,7 +170,7 @@ impl Procedure for DeleteNode {
                 if view.is_member(name) && (is_owner || self.has_begun_standby(ctx).await?) {
                     planned_moves::drain(ctx, Step::Leave.name()).await?;
                 }
-                leave(ctx).await
+                leave(ctx, false).await
             }
             Step::ClusterConf => {
                 ctx.change_conf(sentence!("node {name} deleted", name), &|text| self.edits(text)).await.map(saved)
@@ -228,14 +228,15 @@ impl Procedure for DestroyCluster {
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
-        if step == Step::Leave { leave(ctx).await } else { forget(ctx).await }
+        if step == Step::Leave { leave(ctx, true).await } else { forget(ctx).await }
     }
 }
 
-async fn leave(ctx: &Context<'_>) -> Result<Text> {
+/// With `all_nodes`, the services stop without failing over.
+async fn leave(ctx: &Context<'_>, all_nodes: bool) -> Result<Text> {
     let node = ctx.node()?;
     let deadline = ctx.cluster.deadline(LEAVE_WAIT);
-    ctx.call(calls::STOP_CLUSTER, &StopCluster { disable: true, all_nodes: false }).await?;
+    ctx.call(calls::STOP_CLUSTER, &StopCluster { disable: true, all_nodes }).await?;
     while !deadline.has_passed(ctx.cluster) {
         let report = ctx.call(calls::NODE, &()).await?;
         let stop = report.operation.filter(|operation| operation.kind == HostOperationKind::Stop);

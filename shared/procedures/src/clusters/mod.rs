@@ -6,4 +6,5 @@ pub mod leave;
 pub mod maintenance;
 pub mod managers;
 pub mod network_work;
+pub mod quorum;
 pub mod witness;

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
+use crate::clusters::quorum::is_lost_without;
 use calls::claims::{Claim, Lease, LeaseAction, LeaseRequest};
 use futures_util::future::{Either, join_all, select};
 use model::ids::NodeName;
 use model::placement::why::Assumption;
 use model::sentence;
 use model::sentence::Text;
-use model::status::{Command, FactKind, FolderProtection};
+use model::status::{Command, FolderProtection};
 
 use super::stages;
 use crate::runner::cluster::{BoxFuture, Cluster, View, awaits_client_check, is_changing, is_moving};
@@ -86,8 +87,7 @@ async fn predict(cluster: &dyn Cluster, view: &View, node: &NodeName, risk: Risk
             .into(),
         ));
     }
-    let lost = cluster.predict(&Assumption::NodeLost { node: node.clone() }).await?;
-    if lost.steps.iter().any(|step| step.kind == FactKind::QuorumLost) {
+    if is_lost_without(cluster, std::slice::from_ref(node)).await? {
         return Ok(Some(sentence!("the cluster would lose quorum without {node}", node).into()));
     }
     if risk == Risk::Outage {

@@ -2,9 +2,11 @@
 //! `http::auth` and `operators` reject requests because of a missing role.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use model::conf::types::Service;
 
+use crate::app::configuration::form_base::SubmittedForm;
 use crate::app::error::AppError;
 use crate::ids::{ClusterId, UserId};
 use crate::repo::accounts::users::{Preferences, Role};
@@ -130,6 +132,8 @@ pub struct Principal {
     pub address: String,
     pub proof: Proof,
     pub preferences: Preferences,
+    /// Set while a form that edits cluster.conf is handled.
+    pub form: Option<Arc<SubmittedForm>>,
 }
 
 impl Principal {

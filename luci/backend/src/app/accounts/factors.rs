@@ -109,7 +109,10 @@ impl App {
     pub async fn confirm_factor(&self, who: &Principal, code: &str) -> Result<Vec<String>, AppError> {
         self.slow_codes_down(&who.name)?;
         let Some(secret) = who.session().and_then(|session| self.pending.secret(session)) else {
-            return Err(AppError::Conflict("the setup timed out; start over".into()));
+            return Err(AppError::Conflict(match self.repo.factor(who.id).await? {
+                Some(_) => "two-factor authentication is on; the recovery codes are shown only once".into(),
+                None => "the setup timed out; start over".into(),
+            }));
         };
         let Some(step) = step_of(&secret, code)? else {
             return Err(AppError::field("code", "invalid or expired code; check the clock of your device"));
@@ -217,7 +220,7 @@ mod tests {
     #[test]
     fn pending_login_ends_after_too_many_wrong_codes() {
         let pending = Pending::default();
-        let token = pending.begin(UserId(1), "browser");
+        let token = pending.begin(UserId(1), "hash", "browser");
         for _ in 0..TRIES {
             assert!(pending.take_try(&token).is_some());
         }

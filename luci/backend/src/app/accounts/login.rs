@@ -169,16 +169,20 @@ impl App {
             return Err(too_many());
         }
         let right = self.is_right(user.as_ref(), password.clone()).await?;
-        let Some(user) = user.filter(|_| right) else {
+        let Some(mut user) = user.filter(|_| right) else {
             tracing::warn!(name, address, "login refused");
             return Err(AppError::field("password", "wrong user name or password"));
         };
+        if user.is_disabled {
+            return Err(AppError::field("password", "this account is disabled; ask a luci administrator to enable it"));
+        }
         if user.login == LoginMethod::Password && is_outdated(&user.password_hash) {
-            self.repo.rehash_password(user.id, &hash_password(password).await?).await?;
+            user.password_hash = hash_password(password).await?;
+            self.repo.rehash_password(user.id, &user.password_hash).await?;
             tracing::info!(name, "password hash upgraded");
         }
         if self.repo.factor(user.id).await?.is_some() {
-            return Ok(Login::Code { token: self.pending.begin(user.id, from.browser) });
+            return Ok(Login::Code { token: self.pending.begin(user.id, &user.password_hash, from.browser) });
         }
         Ok(Login::Open(Box::new(self.open_session(user, from).await?)))
     }
@@ -192,7 +196,9 @@ impl App {
     ) -> Result<NewSession, AppError> {
         let over = || AppError::Conflict("login timed out or too many invalid codes; log in again".into());
         let half = self.pending.take_try(token).filter(|half| half.browser == from.browser).ok_or_else(over)?;
-        let user = self.repo.user(half.user).await?.ok_or_else(over)?;
+        // A reset of the password also ends the logins that have proven the old one.
+        let is_unchanged = |user: &User| user.password_hash == half.password_hash && !user.is_disabled;
+        let user = self.repo.user(half.user).await?.filter(is_unchanged).ok_or_else(over)?;
         self.slow_codes_down(&user.name)?;
         if !self.take_code(&user, code, from.address).await? {
             tracing::warn!(user = user.name, address = from.address, "login refused: the code is wrong");

@@ -23,13 +23,14 @@ impl App {
             address: address.to_owned(),
             proof: Proof::Session { token_hash: token_hash.to_owned(), csrf: session.csrf },
             preferences: session.preferences,
+            form: None,
         }))
     }
 
     /// Finds the user of an API token.
     pub async fn who_by_token(&self, token_hash: &str, address: &str) -> Result<Option<Principal>, RepoError> {
         let Some(token) = self.repo.api_token(token_hash).await? else { return Ok(None) };
-        let Some(user) = self.repo.user(token.user_id).await? else { return Ok(None) };
+        let Some(user) = self.repo.user(token.user_id).await?.filter(|user| !user.is_disabled) else { return Ok(None) };
         let grants = self.repo.grants_of(user.id).await?;
         let limit = Limit { role: token.role, cluster: token.cluster_id };
         Ok(Some(Principal {
@@ -41,6 +42,7 @@ impl App {
             address: address.to_owned(),
             proof: Proof::Token { token_hash: token_hash.to_owned(), name: token.name },
             preferences: user.preferences,
+            form: None,
         }))
     }
 

@@ -177,6 +177,21 @@ impl App {
         Ok(self.audit(who, None, "reset-password", &user.name, "", "done; all sessions were logged out").await?)
     }
 
+    /// Disables or enables an account. A disabled one is logged out, and its tokens are refused.
+    pub async fn set_disabled(&self, who: &Principal, name: &str, is_disabled: bool) -> Result<(), AppError> {
+        let user = self.account(name).await?;
+        if user.id == who.id {
+            return Err(AppError::Conflict("you cannot disable your own account".into()));
+        }
+        self.repo.set_disabled(user.id, is_disabled).await?;
+        if is_disabled {
+            self.repo.end_sessions_of(user.id).await?;
+        }
+        self.watchers.touch_rights();
+        let action = if is_disabled { "disable-user" } else { "enable-user" };
+        Ok(self.audit(who, None, action, &user.name, "", "done").await?)
+    }
+
     /// Removes an account with its sessions and tokens. Users cannot remove their own account, so at least one
     /// administrator remains.
     pub async fn remove_user(&self, who: &Principal, name: &str) -> Result<(), AppError> {

@@ -11,9 +11,11 @@ use serde::Serialize;
 
 use super::lifecycle::NodeEntry;
 use super::setup::check_host_name;
+use crate::app::configuration::form_base::FormBase;
 use crate::app::configuration::secrets::in_edits;
 use crate::app::memory::tasks::PairSecret;
 use crate::app::{App, AppError, Principal};
+use crate::repo::configuration::drafts::StepContent;
 use crate::tls::spoken_fingerprint;
 
 /// The cluster manager that an import comes from.
@@ -156,8 +158,9 @@ impl App {
         let edits = in_edits(&import.edits, &passwords(import))?;
         let task = self.create_cluster(who, name, entries, &super::setup::Setup::default()).await?;
         let cluster = self.cluster(name).await?;
-        let first = self.current_conf(&cluster).await?.stored.version;
-        self.change_in_draft(who, &cluster, first, format.title(), |_| Ok(edits)).await?;
+        let first = self.current_conf(&cluster).await?.stored;
+        self.add_to_draft(who, &cluster, FormBase::of(&first), &format.title().into(), StepContent::Edits(edits))
+            .await?;
         Ok(task)
     }
 }

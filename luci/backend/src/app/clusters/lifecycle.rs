@@ -1,7 +1,9 @@
 //! Clusters: create, add an existing one, and remove. Long operations run as tasks.
 
+use crate::app::accounts::users::AccountSummary;
 use model::ids::NodeName;
 use model::sentence;
+use model::sentence::Text;
 
 use super::setup::{Setup, check_host_name};
 use crate::app::configuration::conf;
@@ -105,13 +107,50 @@ impl App {
         self.begin(who, None, Input::ImportCluster { node: row }, vec![(row, entry.secret)]).await
     }
 
+    /// Fails while luci has a task on the cluster, which would vanish with its work half done.
+    pub async fn check_removable(&self, cluster: &Cluster) -> Result<(), AppError> {
+        if self.repo.open_tasks().await?.iter().any(|task| task.cluster_id == Some(cluster.id) && !task.is_of_ccs()) {
+            let name = &cluster.name;
+            let text = sentence!("{name} has an unfinished task; wait for the task to finish, or cancel it", name);
+            return Err(AppError::Conflict(text.into()));
+        }
+        Ok(())
+    }
+
+    /// What is deleted together with a cluster, apart from its history.
+    pub async fn dependents(&self, cluster: &Cluster) -> Result<Vec<Text>, AppError> {
+        let channels = self.repo.channels().await?.into_iter().filter(|channel| channel.cluster == Some(cluster.id));
+        let channels = Vec::from_iter(channels.map(|channel| channel.name));
+        let mut roles = Vec::new();
+        let mut tokens = Vec::new();
+        let mut drafts = Vec::new();
+        for AccountSummary { user, grants, tags, .. } in self.accounts().await? {
+            roles.extend(
+                (grants.contains_key(&cluster.id) || tags.contains_key(&cluster.id)).then(|| user.name.clone()),
+            );
+            let own =
+                self.repo.api_tokens_of(user.id).await?.into_iter().filter(|it| it.cluster_id == Some(cluster.id));
+            tokens.extend(own.map(|token| format!("{} ({})", token.name, user.name)));
+            drafts.extend(self.repo.draft(cluster.id, user.id).await?.map(|_| user.name));
+        }
+        let list = |names: Vec<String>| Some(names.join(", ")).filter(|names| !names.is_empty());
+        let all = [
+            list(channels).map(|names| sentence!("the notification channels {names}", names)),
+            list(roles).map(|names| sentence!("the roles of {names} on this cluster", names)),
+            list(tokens).map(|names| sentence!("the API tokens {names}", names)),
+            list(drafts).map(|names| sentence!("the drafts of {names}", names)),
+        ];
+        Ok(all.into_iter().flatten().map(Text::from).collect())
+    }
+
     /// Removes a cluster from luci; the cluster itself keeps running.
     pub async fn remove_cluster(&self, who: &Principal, cluster: &Cluster) -> Result<(), AppError> {
+        self.check_removable(cluster).await?;
+        let deleted = self.dependents(cluster).await?.into_iter().map(|what| sentence!("{what} deleted", what).into());
+        let detail = Text::clauses([Text::from("removed from luci only")].into_iter().chain(deleted));
         self.watchers.stop(cluster.id);
         self.repo.remove_cluster(cluster.id).await?;
-        Ok(self
-            .audit(who, Some(&cluster.name), "remove-cluster", &cluster.name, "removed from luci only", "done")
-            .await?)
+        Ok(self.audit(who, Some(&cluster.name), "remove-cluster", &cluster.name, detail, "done").await?)
     }
 
     pub(in crate::app) async fn add_entry(

@@ -16,6 +16,7 @@ use model::ids::{ConfDigest, ConfVersion, NodeName};
 use model::sentence;
 use model::sentence::Text;
 
+use super::secrets::ExtractedSecrets;
 use crate::app::clusters::setup;
 use crate::app::{App, AppError, Principal, errors_of};
 use crate::clock;
@@ -129,7 +130,7 @@ impl ConfChange<'_> {
         let edited = start_guards::add(&current.stored.text, &edited);
         let raised = fence_token::raise(&current.stored.text, &edited, VersionSource::Edit);
         let edited = raised.as_ref().map_or(&edited, |it| &it.text);
-        let text = app.seal(self.cluster, &current.stored.text, edited).await?.text;
+        let ExtractedSecrets { text, obstacle, .. } = app.seal(self.cluster, &current.stored.text, edited).await?;
         let mut loaded = conf::load(&text);
         let digest = conf::digest(&text);
         // Same rule as on the nodes: existing errors do not block other changes.
@@ -184,6 +185,13 @@ impl ConfChange<'_> {
         let mut warnings = app.new_agent_differences(self.cluster, &current.loaded, &loaded_now).await?;
         warnings.extend(Box::pin(app.missing_programs(self.cluster, &current.loaded, &loaded_now)).await?);
         warnings.extend(fencing_warnings(&current.loaded, &loaded_now));
+        warnings.extend(obstacle.map(|why| {
+            Text::from(sentence!(
+                "the password is stored in cluster.conf, so that every node gets it ({why}). When all nodes are \
+                 running, move it out on the Fence devices page",
+                why
+            ))
+        }));
         warnings.extend(raised.map(|it| it.note.into()));
         Ok(ChangeOutcome { version: stored.version, missed, warnings, draft: None, still_wrong: wrong_before })
     }
@@ -211,11 +219,7 @@ impl App {
     }
 
     /// The stored configuration with this digest.
-    pub(crate) async fn conf_with(
-        &self,
-        cluster: ClusterId,
-        digest: &ConfDigest,
-    ) -> Result<Option<Arc<Conf>>, AppError> {
+    pub async fn conf_with(&self, cluster: ClusterId, digest: &ConfDigest) -> Result<Option<Arc<Conf>>, AppError> {
         if let Some(conf) = self.conf_cache.of(digest) {
             return Ok(Some(conf));
         }

@@ -2,6 +2,9 @@
 
 pub mod conf;
 pub(super) mod conf_cache;
+pub mod conflicts;
 pub mod detach;
 pub mod drafts;
+pub mod form_base;
+pub mod forms;
 pub mod secrets;

@@ -1,23 +1,22 @@
 //! Keeps secrets out of the configuration. An entered value is stored on the nodes under a new name; cluster.conf,
-//! drafts and versions contain only the name. luci stores no values; it copies missing ones from node to node
-//! (decisions.md#secrets).
+//! drafts and versions contain only the name. While a node is away, the value stays in cluster.conf instead, so that
+//! this node gets it, too (decisions.md#secrets).
 
 use std::collections::BTreeMap;
 
-use management::wire::api::Secret;
 use model::agents::mapping;
 use model::agents::metadata::{AgentClass, AgentSchema};
 use model::conf::secrets::sealed::{self, SecretLocation};
 use model::conf::{Document, ElementId};
 use model::sentence;
 use model::sentence::Text;
+use procedures::secrets::store_on_all_nodes;
 
 use super::conf::{ChangeOutcome, ConfChange};
 use crate::app::{App, AppError, Principal};
 use crate::ids::ClusterId;
 use crate::repo::clusters::Cluster;
 use crate::repo::configuration::versions::StoredConf;
-use crate::ricci_client::RicciError;
 
 /// Secrets extracted from a text.
 #[derive(Debug, Default)]
@@ -25,6 +24,8 @@ pub(crate) struct ExtractedSecrets {
     pub(crate) text: String,
     /// Attribute, value and replacement reference.
     pub(crate) replaced: Vec<(String, String, String)>,
+    /// Why the passwords have stayed in the text.
+    pub(crate) obstacle: Option<Text>,
 }
 
 /// Attributes that the agents' metadata declares as secrets although their names do not suggest it.
@@ -131,43 +132,20 @@ impl App {
         if named.is_empty() {
             return Ok(ExtractedSecrets { text: text.to_owned(), ..ExtractedSecrets::default() });
         }
-        self.store_secrets(cluster, &named).await?;
+        let secrets = Vec::from_iter(named.iter().map(|(found, name)| (name.clone(), found.value.clone())));
+        if let Err(failure) = Box::pin(store_on_all_nodes(&self.reach(cluster), &secrets)).await {
+            return Ok(ExtractedSecrets {
+                text: text.to_owned(),
+                replaced: Vec::new(),
+                obstacle: Some(failure.text()),
+            });
+        }
         let mut replaced = Vec::new();
         for (found, name) in named {
             sealed::replace(document, &found, &name);
             replaced.push((found.attribute, found.value, sealed::reference(&name)));
         }
-        Ok(ExtractedSecrets { text: document.print(), replaced })
-    }
-
-    /// Stores secrets on all responding nodes.
-    async fn store_secrets(&self, cluster: &Cluster, named: &[(SecretLocation, String)]) -> Result<(), AppError> {
-        let mut stored = 0_usize;
-        let mut silent: Option<RicciError> = None;
-        for ricci in self.members(cluster.id).await? {
-            let result = async {
-                for (found, name) in named {
-                    ricci.call(calls::PUT_SECRET.of(name), &Secret { value: found.value.clone() }).await?;
-                }
-                Ok::<(), RicciError>(())
-            };
-            match result.await {
-                Ok(()) => stored += 1,
-                Err(error) if error.is_about_the_node() => silent = Some(error),
-                Err(error) => return Err(error.into()),
-            }
-        }
-        match (stored, silent) {
-            (1.., _) => Ok(()),
-            (0, Some(error)) => Err(error.into()),
-            (0, None) => Err(AppError::Unreachable(
-                sentence!(
-                    "cannot store the password: no node of {cluster} is paired with luci",
-                    cluster = cluster.name
-                )
-                .into(),
-            )),
-        }
+        Ok(ExtractedSecrets { text: document.print(), replaced, obstacle: None })
     }
 
     /// Moves all plain-text secrets from the configuration to the nodes, as one new version.
@@ -179,6 +157,10 @@ impl App {
         }
         let current = self.current_conf(cluster).await?;
         let sealed = self.sealed_whole(cluster, &current.stored).await?;
+        if let Some(why) = sealed.obstacle {
+            let text = sentence!("the passwords stay in cluster.conf until all nodes can store them: {why}", why);
+            return Err(AppError::Conflict(text.into()));
+        }
         let message = match sealed.replaced.len() {
             0 => return Err(AppError::Conflict("cluster.conf contains no plain-text passwords".into())),
             1 => sentence!("1 secret moved out of the configuration"),

@@ -72,29 +72,37 @@ fn wrong_fields(new: &NewChannel) -> Vec<FieldError> {
     wrong
 }
 
-/// Keeps the stored secrets for fields that were left empty.
-fn keep_secrets(new: &mut Target, old: Target) {
-    let keep = |new: &mut String, old: String| {
-        if new.is_empty() {
+/// Keeps the stored secrets for fields that were left empty. A secret for one server is never sent to another, so it
+/// must then be entered again.
+fn keep_secrets(new: &mut Target, old: Target) -> Result<(), AppError> {
+    let keep = |field: &str, new: &mut String, old: String, is_same_server: bool| {
+        if new.is_empty() && !old.is_empty() {
+            if !is_same_server {
+                return Err(AppError::field(field, "the server or the login has changed; enter this secret again"));
+            }
             *new = old;
         }
+        Ok(())
     };
     match (new, old) {
-        // A password for one server is not sent to another.
-        (Target::Mail(new), Target::Mail(old)) if (&new.server, &new.login) == (&old.server, &old.login) => {
-            keep(&mut new.password, old.password);
+        (Target::Mail(new), Target::Mail(old)) if !new.login.is_empty() => {
+            keep("password", &mut new.password, old.password, (&new.server, &new.login) == (&old.server, &old.login))
         }
         (Target::Webhook(new), Target::Webhook(old)) => {
             if new.proxy == shown_proxy(&old.proxy) {
                 new.proxy = old.proxy;
             }
-            if new.url.is_empty() {
-                keep(&mut new.url, old.url);
-                keep(&mut new.token, old.token);
-                keep(&mut new.secret, old.secret);
+            let origin = |url: &str| Url::parse(url).ok().map(|url| url.origin());
+            let is_same_server = new.url.is_empty() || origin(&new.url) == origin(&old.url);
+            keep("url", &mut new.url, old.url, true)?;
+            // The secrets of another service are of no use.
+            if !is_same_server && new.format != old.format {
+                return Ok(());
             }
+            keep("token", &mut new.token, old.token, is_same_server)?;
+            keep("secret", &mut new.secret, old.secret, is_same_server)
         }
-        _ => {}
+        _ => Ok(()),
     }
 }
 
@@ -147,7 +155,7 @@ impl App {
         mut new: NewChannel,
     ) -> Result<ChannelId, AppError> {
         if let Some(id) = id {
-            keep_secrets(&mut new.target, self.channel(id).await?.target);
+            keep_secrets(&mut new.target, self.channel(id).await?.target)?;
         }
         let fields = wrong_fields(&new);
         if !fields.is_empty() {
@@ -357,11 +365,16 @@ mod tests {
     #[test]
     fn password_stays_only_for_the_same_server() {
         let mail = |server: &str, password: &str| {
-            Target::Mail(Mail { server: server.into(), password: password.into(), ..Mail::default() })
+            Target::Mail(Mail {
+                server: server.into(),
+                login: "luci".into(),
+                password: password.into(),
+                ..Mail::default()
+            })
         };
         for (server, expected) in [("mail.example.org", "secret"), ("other.example.org", "")] {
             let mut new = mail(server, "");
-            keep_secrets(&mut new, mail("mail.example.org", "secret"));
+            assert_eq!(keep_secrets(&mut new, mail("mail.example.org", "secret")).is_err(), expected.is_empty());
             assert!(new == mail(server, expected), "{server}");
         }
     }

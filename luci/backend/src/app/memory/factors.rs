@@ -19,6 +19,8 @@ pub(in crate::app) struct PendingLogin {
     pub(in crate::app) user: UserId,
     /// The User-Agent header; another browser cannot continue this login.
     pub(in crate::app) browser: String,
+    /// As it was when the password was checked.
+    pub(in crate::app) password_hash: String,
     tries: u32,
     at: i64,
 }
@@ -33,7 +35,7 @@ pub(crate) struct Pending {
 
 impl Pending {
     /// Stores that the password was correct; returns the token for the browser.
-    pub(in crate::app) fn begin(&self, user: UserId, browser: &str) -> String {
+    pub(in crate::app) fn begin(&self, user: UserId, password_hash: &str, browser: &str) -> String {
         let token = tokens::random();
         let now = clock::now_ms();
         let mut logins = self.logins.lock().unwrap_or_else(PoisonError::into_inner);
@@ -43,7 +45,16 @@ impl Pending {
         {
             logins.remove(&oldest);
         }
-        logins.insert(tokens::hash(&token), PendingLogin { user, browser: browser.to_owned(), tries: 0, at: now });
+        logins.insert(
+            tokens::hash(&token),
+            PendingLogin {
+                user,
+                password_hash: password_hash.to_owned(),
+                browser: browser.to_owned(),
+                tries: 0,
+                at: now,
+            },
+        );
         token
     }
 

@@ -4,6 +4,7 @@ pub mod events;
 pub mod factors;
 pub mod locks;
 pub mod logins;
+pub mod shown_drafts;
 pub mod storage;
 pub mod survival;
 pub mod tasks;

@@ -62,6 +62,13 @@ impl Secrets {
         }
     }
 
+    /// A token works only once.
+    pub(in crate::app) fn forget_token(&self, task: &str, node: NodeRow) {
+        if let Some(secrets) = self.lock().get_mut(task) {
+            secrets.by_node.retain(|of, secret| *of != node || matches!(secret, PairSecret::Password(_)));
+        }
+    }
+
     pub(crate) fn forget(&self, task: &str) {
         self.lock().remove(task);
     }

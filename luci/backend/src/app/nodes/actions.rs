@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use calls::RicciError;
 use calls::claims::{Claim, Lease, LeaseAction, LeaseRequest};
+use futures_util::future::join_all;
 use management::wire::api::{StartCluster, StopCluster};
 use model::ids::{NodeName, Time};
 use model::sentence;
@@ -110,6 +111,19 @@ impl App {
         refuse_beside_task(&node.name, &leases.ok().and_then(Result::ok).unwrap_or_default())
     }
 
+    /// Sends an action to several nodes at once, and returns the result for each. If all nodes leave, each stops its own
+    /// services, as with `ccs --stopall`. Otherwise a service could fail over to a node that is about to stop.
+    pub async fn order_nodes(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+        names: &[String],
+        order: NodeOrder,
+    ) -> Result<Vec<Result<(), AppError>>, AppError> {
+        let all_nodes = self.repo.nodes_of(cluster.id).await?.iter().all(|node| names.contains(&node.name.0));
+        Ok(join_all(names.iter().map(|name| self.send_order(who, cluster, name, (order, all_nodes)))).await)
+    }
+
     /// Sends an action to a node; the result appears in the node's state.
     pub async fn order_node(
         &self,
@@ -117,6 +131,16 @@ impl App {
         cluster: &Cluster,
         name: &str,
         order: NodeOrder,
+    ) -> Result<(), AppError> {
+        self.send_order(who, cluster, name, (order, false)).await
+    }
+
+    async fn send_order(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+        name: &str,
+        (order, all_nodes): (NodeOrder, bool),
     ) -> Result<(), AppError> {
         let node = self.node(cluster, name).await?;
         let ricci = self.clients.paired(&node)?;
@@ -127,9 +151,7 @@ impl App {
         let work = async {
             match order {
                 NodeOrder::Join => ricci.call(calls::START_CLUSTER, &StartCluster { enable: true }).await,
-                NodeOrder::Leave => {
-                    ricci.call(calls::STOP_CLUSTER, &StopCluster { disable: true, all_nodes: false }).await
-                }
+                NodeOrder::Leave => ricci.call(calls::STOP_CLUSTER, &StopCluster { disable: true, all_nodes }).await,
                 NodeOrder::Reboot => ricci.call(calls::REBOOT, &()).await,
             }
         };
@@ -153,7 +175,7 @@ impl App {
     }
 
     /// Starts pairing a known node that is unpaired or has moved; returns the task ID. `with_others`: a password
-    /// also pairs all unpaired nodes.
+    /// also pairs all unpaired nodes. The node keeps its present pairing until the new one works.
     pub async fn pair_node(
         &self,
         who: &Principal,
@@ -170,9 +192,6 @@ impl App {
             ));
         };
         let node = self.node(cluster, name).await?;
-        if node.host != host || node.port != port {
-            self.repo.move_node(node.id, host, port).await?;
-        }
         self.audit(who, Some(&cluster.name), "pair-node", name, &format!("{host} port {port}"), "begun").await?;
         let mut others = self.repo.nodes_of(cluster.id).await?;
         let is_shared = with_others && matches!(secret, PairSecret::Password(_));
@@ -181,7 +200,9 @@ impl App {
             self.audit(who, Some(&cluster.name), "pair-node", other.name.as_str(), "", "begun").await?;
         }
         let secrets = others.iter().chain([&node]).map(|node| (node.id, Some(secret.clone()))).collect();
-        let input = Input::PairNode { node: node.id, others: others.iter().map(|other| other.id).collect() };
+        let others = others.iter().map(|other| other.id).collect();
+        let target = Some(NewNode { name: node.name, host: host.to_owned(), port });
+        let input = Input::PairNode { node: node.id, others, target };
         self.begin(who, Some(cluster.id), input, secrets).await
     }
 

@@ -93,6 +93,10 @@ impl App {
         accepted: AcceptedReview<'_>,
     ) -> Result<(Review, Option<String>), AppError> {
         let (review, plan) = Box::pin(self.plan_reviewed(cluster, change)).await?;
+        if let Some(Plan::Application(application)) = &plan {
+            let text = self.current_conf(cluster).await?.stored.text;
+            Box::pin(self.refuse_used_addresses(cluster, &text, &application.edits(&text)?)).await?;
+        }
         let Some(plan) = plan.filter(|_| accepted.covers(&review)) else { return Ok((review, None)) };
         let (action, object) = change.audited();
         let detail = Text::clauses(review.changes.iter().cloned());

@@ -114,6 +114,10 @@ impl App {
         accepted: AcceptedReview<'_>,
     ) -> Result<(Review, Option<String>), AppError> {
         let (review, database) = Box::pin(AddDatabase::plan(&self.reach(cluster), entries)).await?;
+        if let Some(database) = &database {
+            let text = self.current_conf(cluster).await?.stored.text;
+            Box::pin(self.refuse_used_addresses(cluster, &text, &database.creation.edits)).await?;
+        }
         let Some(database) = database.filter(|_| accepted.covers(&review)) else { return Ok((review, None)) };
         let name = database.creation.service.name.clone();
         let detail = Text::clauses(review.changes.iter().cloned());

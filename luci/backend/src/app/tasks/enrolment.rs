@@ -6,14 +6,18 @@ use model::ids::NodeName;
 use model::sentence;
 use model::sentence::Text;
 use procedures::Registration;
+use procedures::clusters::join::Step;
 
+use super::cluster::ClusterClient;
+use super::inputs::{Input, input};
 use crate::app::configuration::conf;
+use crate::app::memory::tasks::PairSecret;
 use crate::app::{App, AppError};
 use crate::clock;
 use crate::repo::clusters::ClusterState;
 use crate::repo::configuration::versions::{ConfOrigin, StoredConf};
 use crate::repo::nodes::{NewNode, Node};
-use crate::repo::tasks::Task;
+use crate::repo::tasks::{Task, TaskKind};
 use crate::ricci_client::RicciError;
 use crate::tls::spoken_fingerprint;
 
@@ -22,7 +26,7 @@ pub(super) async fn register(app: &App, task: &Task, nodes: &[Node], what: Regis
     let (node, others) =
         nodes.split_first().ok_or_else(|| AppError::Conflict("this node was removed from luci".into()))?;
     match what {
-        Registration::Contact => return contact(app, node).await,
+        Registration::Contact => return contact(app, task, node).await,
         Registration::Pair => return pair(app, task, node).await,
         Registration::Adopt => return Box::pin(adopt(app, task, node, others)).await,
         Registration::Unpair => app.clients.paired(node)?.call(calls::UNPAIR, &()).await?,
@@ -35,10 +39,56 @@ pub(super) async fn register(app: &App, task: &Task, nodes: &[Node], what: Regis
     Ok(Text::default())
 }
 
-async fn contact(app: &App, node: &Node) -> Result<Text, AppError> {
+impl App {
+    /// A node as a task sees it. While a node of a cluster is paired again, the new address and certificate belong to
+    /// the task, so that a typo cannot break the pairing that works.
+    pub async fn node_of_task(&self, task: &Task, mut node: Node) -> Result<Node, AppError> {
+        let Ok(Input::PairNode { node: main, target: Some(target), .. }) = input(task) else { return Ok(node) };
+        if node.id == main {
+            let seen = self.repo.step_memo(&task.id, node.id, Step::Contact.name()).await?;
+            node = Node {
+                host: target.host,
+                port: target.port,
+                fingerprint: Some(seen).filter(|it| !it.is_empty()),
+                ..node
+            };
+        }
+        Ok(node)
+    }
+}
+
+async fn other_nodes(app: &App, task: &Task, node: &Node) -> Result<Vec<Node>, AppError> {
+    let cluster = match task.cluster_id {
+        Some(id) => app.repo.cluster(id).await?,
+        None => None,
+    };
+    let mut nodes = ClusterClient { app, cluster, rows: input(task)?.rows() }.known().await?;
+    nodes.retain(|other| other.id != node.id);
+    Ok(nodes)
+}
+
+fn wrong_machine(node: &Node, other: &NodeName) -> AppError {
+    let text = sentence!(
+        "the machine at {host} is {other}, so it cannot also be {node}; enter the address of {node}",
+        host = node.host,
+        other,
+        node = node.name
+    );
+    AppError::Conflict(text.into())
+}
+
+async fn contact(app: &App, task: &Task, stored: &Node) -> Result<Text, AppError> {
+    let node = &app.node_of_task(task, stored.clone()).await?;
     let (alive, fingerprint) = app.clients.look(&node.name, &node.host, node.port).await?;
-    // A paired node keeps its pinned certificate; a different one must be reviewed and confirmed first.
-    if node.fingerprint.as_ref() != Some(&fingerprint) {
+    // All nodes of a task are contacted at the same time.
+    let _one_at_a_time = app.contacting.lock().await;
+    let others = other_nodes(app, task, node).await?;
+    if let Some(other) = others.iter().find(|other| other.fingerprint.as_ref() == Some(&fingerprint)) {
+        return Err(wrong_machine(node, &other.name));
+    }
+    if matches!(input(task)?, Input::PairNode { node: main, target: Some(_), .. } if main == node.id) {
+        app.repo.set_step_memo(&task.id, node.id, Step::Contact.name(), &fingerprint).await?;
+    } else if node.fingerprint.as_ref() != Some(&fingerprint) {
         app.repo.set_fingerprint(node.id, &fingerprint).await?;
     }
     Ok(sentence!(
@@ -50,20 +100,42 @@ async fn contact(app: &App, node: &Node) -> Result<Text, AppError> {
 }
 
 async fn pair(app: &App, task: &Task, node: &Node) -> Result<Text, AppError> {
+    let node = &app.node_of_task(task, node.clone()).await?;
     let ricci = app.clients.of(node)?;
-    // The credential may have been consumed just before luci was killed.
-    let report = match ricci.call(calls::NODE, &()).await {
-        Ok(report) => report,
-        Err(RicciError::Problem { .. }) => {
-            let secret = app.secrets.of(&task.id, node.id).ok_or_else(|| {
-                AppError::Conflict(sentence!("luci was restarted and does not store passwords; enter the password or a token for {node} again", node = node.name).into())
-            })?;
-            ricci.call(calls::PAIR, &secret.request("luci")).await?;
-            ricci.call(calls::NODE, &()).await?
-        }
+    let is_trusted = match ricci.call(calls::NODE, &()).await {
+        Ok(_) => true,
+        Err(RicciError::Problem { .. }) => false,
         Err(error) => return Err(error.into()),
     };
+    match app.secrets.of(&task.id, node.id) {
+        // A take-over has used its token before the task, to read the configuration.
+        Some(PairSecret::Token(_)) if is_trusted && task.kind == TaskKind::TakeOver => {}
+        // Also if the node still trusts luci, because the user must prove the right to manage it.
+        Some(secret) => {
+            ricci.call(calls::PAIR, &secret.request("luci")).await?;
+            app.secrets.forget_token(&task.id, node.id);
+        }
+        // The credential was used just before luci was killed.
+        None if is_trusted => {}
+        None => {
+            let node = &node.name;
+            let text = sentence!(
+                "luci was restarted and does not store passwords; enter the password or a token for {node} again",
+                node
+            );
+            return Err(AppError::Conflict(text.into()));
+        }
+    }
+    let report = ricci.call(calls::NODE, &()).await?;
     refuse_other_cluster(app, task, node, &report).await?;
+    // luci may not know the certificate of the other node yet, but a member knows its own name.
+    let status = if report.rgmanager.running { ricci.call(calls::STATUS, &()).await.ok() } else { None };
+    let local = status.and_then(|status| status.nodes.into_iter().find(|it| it.local)).map(|it| it.name);
+    let own = local.unwrap_or_else(|| report.hostname.as_str().into());
+    if other_nodes(app, task, node).await?.iter().any(|other| other.name == own) {
+        return Err(wrong_machine(node, &own));
+    }
+    app.repo.set_endpoint(node).await?;
     app.repo.set_paired(node.id, clock::now_ms()).await?;
     app.repo.store_report(node.id, &report, clock::now_ms()).await?;
     if let Some(cluster) = task.cluster_id {

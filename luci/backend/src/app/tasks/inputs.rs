@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::app::AppError;
 use crate::ids::NodeRow;
-use crate::repo::nodes::Node;
+use crate::repo::nodes::{NewNode, Node};
 use crate::repo::tasks::Task;
 
 /// Represents the whole cluster in a step.
@@ -46,6 +46,9 @@ pub enum Input {
         node: NodeRow,
         #[serde(default)]
         others: Vec<NodeRow>,
+        /// The address to try for `node`. It replaces the stored one only when the pairing has succeeded.
+        #[serde(default)]
+        target: Option<NewNode>,
     },
     DeleteNode {
         node: NodeRow,
@@ -131,7 +134,10 @@ impl Input {
             Self::CreateCluster { nodes } => join::CreateCluster { nodes: names(nodes) }.into(),
             Self::ImportCluster { node } => join::ImportCluster { node: name_of(node) }.into(),
             Self::AddNode { node } => join::AddNode { node: name_of(node) }.into(),
-            Self::PairNode { node, others } => join::PairNode { node: name_of(node), others: names(others) }.into(),
+            Self::PairNode { node, others, target } => {
+                join::PairNode { node: target.map_or_else(|| name_of(node), |it| it.name), others: names(others) }
+                    .into()
+            }
             Self::DeleteNode { name, out_of_reach, .. } => leave::DeleteNode { node: name, out_of_reach }.into(),
             Self::DestroyCluster { name, nodes } => leave::DestroyCluster { name, nodes: kept(nodes) }.into(),
             Self::TakeOver { nodes, answers, previewed } => {

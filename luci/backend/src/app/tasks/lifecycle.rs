@@ -21,7 +21,7 @@ use crate::clock;
 use crate::ids::{ClusterId, NodeRow};
 use crate::repo::RepoError;
 use crate::repo::accounts::users::Role;
-use crate::repo::clusters::Cluster;
+use crate::repo::clusters::{Cluster, ClusterState};
 use crate::repo::configuration::drafts::{Step as DraftStep, StepContent};
 use crate::repo::health::drills::DrillResult;
 use crate::repo::nodes::{NewNode, Node};
@@ -71,7 +71,7 @@ pub fn can_cancel_running(task: &Task, steps: &[Step]) -> bool {
 /// Whether the name and address of the step's node can be corrected: no node has a configuration with them yet.
 pub fn is_correctable(task: &Task, step: &Step) -> bool {
     task.state == TaskState::Failed
-        && matches!(task.kind, TaskKind::CreateCluster | TaskKind::AddNode)
+        && matches!(task.kind, TaskKind::CreateCluster | TaskKind::AddNode | TaskKind::ImportCluster)
         && step.state == StepState::Failed
         && [join::Step::Contact.name(), join::Step::Pair.name()].contains(&step.step.as_str())
 }
@@ -269,8 +269,10 @@ impl App {
         {
             return Err(too_late());
         }
-        let cluster = self.repo.cluster(task.cluster_id.ok_or_else(too_late)?).await?.ok_or_else(too_late)?;
-        let mut nodes = self.repo.nodes_of(cluster.id).await?;
+        // An existing cluster is unknown until one of its nodes is paired.
+        let client = Journal::open(self, task.clone()).await?.0.nodes;
+        let mut nodes = client.known().await?;
+        let cluster = client.cluster.as_ref();
         let changed = apply_corrections(&mut nodes, corrections)?;
         if changed.is_empty() {
             return Ok(());
@@ -278,16 +280,18 @@ impl App {
         let names: Vec<NodeName> = nodes.into_iter().map(|node| node.name).collect();
         let new_name =
             |name: NodeName| changed.iter().find(|(old, _)| *old == name).map_or(name, |(_, node)| node.name.clone());
-        let stored = self.repo.newest_conf(cluster.id).await?;
-        let setup = stored.map(|stored| Setup::read(&stored.text, new_name)).unwrap_or_default();
-        let first = (task.kind == TaskKind::CreateCluster)
-            .then(|| first_version(&cluster.name, &names, &setup, &task.user_name))
-            .transpose()?;
+        let mut first = None;
+        if let (TaskKind::CreateCluster, Some(cluster)) = (task.kind, cluster) {
+            let stored = self.repo.newest_conf(cluster.id).await?;
+            let setup = stored.map(|stored| Setup::read(&stored.text, new_name)).unwrap_or_default();
+            first = Some(first_version(&cluster.name, &names, &setup, &task.user_name)?);
+        }
         let corrected: Vec<&Node> = changed.iter().map(|(_, node)| node).collect();
         if !self.repo.correct_task_nodes(&task, &corrected, first.as_ref()).await? {
             return Err(too_late());
         }
-        if let Some(user) = self.repo.user_by_name(&task.user_name).await?
+        if let Some(cluster) = cluster
+            && let Some(user) = self.repo.user_by_name(&task.user_name).await?
             && let Some(mut draft) = self.repo.draft(cluster.id, user.id).await?
         {
             rename_in_domains(&mut draft.steps, &changed);
@@ -296,7 +300,7 @@ impl App {
         for (old, Node { name, host, port, .. }) in &changed {
             self.audit(
                 who,
-                Some(&cluster.name),
+                cluster.map(|cluster| cluster.name.as_str()),
                 "correct-node",
                 old.as_str(),
                 &format!("{name} ({host}:{port})"),
@@ -304,7 +308,7 @@ impl App {
             )
             .await?;
         }
-        self.watchers.nudge(cluster.id);
+        task.cluster_id.into_iter().for_each(|cluster| self.watchers.nudge(cluster));
         Ok(())
     }
 
@@ -346,7 +350,7 @@ impl App {
         if !is_running && let Ok((journal, plan)) = Journal::open(self, task.clone()).await {
             journal.undo(&plan).await;
         }
-        self.clean_up(&task).await?;
+        self.clean_up(&task, &steps).await?;
         self.watchers.touch(task.cluster_id);
         Ok(())
     }
@@ -379,9 +383,14 @@ impl App {
     }
 
     /// Removes luci's own records of a canceled task.
-    async fn clean_up(&self, task: &Task) -> Result<(), RepoError> {
+    async fn clean_up(&self, task: &Task, steps: &[Step]) -> Result<(), RepoError> {
         let Ok(input) = input(task) else { return Ok(()) };
+        let has_written = |step: &Step| step.step == join::Step::Conf.name() && step.state == StepState::Done;
         match (input, task.cluster_id) {
+            // The cluster exists on a node, so luci must keep it in order to destroy it.
+            (Input::CreateCluster { .. }, Some(cluster)) if steps.iter().any(has_written) => {
+                self.repo.set_cluster_state(cluster, ClusterState::Managed).await
+            }
             (Input::CreateCluster { .. }, Some(cluster)) => {
                 self.watchers.stop(cluster);
                 self.repo.remove_cluster(cluster).await

@@ -102,7 +102,8 @@ impl Repo {
             "SELECT s.token_hash, s.user_id, s.csrf, s.created_at, s.seen_at, u.name AS user_name, u.everywhere, u.theme, u.language,
                     u.lines
              FROM sessions s JOIN users u ON u.id = s.user_id
-             WHERE s.token_hash = $1 AND s.seen_at >= $2 AND s.created_at >= $3 AND ($4 IS NULL OR s.browser = $4)",
+             WHERE s.token_hash = $1 AND s.seen_at >= $2 AND s.created_at >= $3 AND ($4 IS NULL OR s.browser = $4)
+               AND NOT u.is_disabled",
         )
         .bind(token_hash)
         .bind(now - IDLE_MS)

@@ -52,6 +52,7 @@ pub struct User {
     /// The role on every cluster and on luci itself; `None` if the account has only per-cluster roles.
     pub everywhere: Option<Role>,
     pub created_at: i64,
+    pub is_disabled: bool,
     #[sqlx(flatten)]
     pub preferences: Preferences,
 }
@@ -187,6 +188,15 @@ impl Repo {
             .await?;
         tx.commit().await?;
         Ok(done.rows_affected() == 1)
+    }
+
+    pub async fn set_disabled(&self, user: UserId, is_disabled: bool) -> Result<()> {
+        self.query("UPDATE users SET is_disabled = $2 WHERE id = $1")
+            .bind(user)
+            .bind(is_disabled)
+            .execute(&self.pool)
+            .await?;
+        Ok(())
     }
 
     /// False if there is no such account.

@@ -17,8 +17,6 @@ pub struct Step {
     /// `message` as data; absent if a user typed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sentence: Option<Sentence>,
-    /// The changed objects, named as in the summary of differences.
-    pub subjects: Vec<String>,
     pub content: StepContent,
 }
 

@@ -29,7 +29,7 @@ pub(in crate::http::api) fn routes() -> Vec<Route> {
         ),
         put("/api/v1/notifications/{channel}", LUCI, change).doc(
             says(
-                "Replace the settings of a notification channel; a secret that you leave empty keeps its current value",
+                "Replace the settings of a notification channel; an empty secret keeps its value for the same server",
                 204,
             )
             .takes_as::<NewChannelBody>("NewChannel"),

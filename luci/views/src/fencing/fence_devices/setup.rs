@@ -138,10 +138,6 @@ impl FenceSetupPage {
         self.errors.0.iter().any(|(name, _)| name == TEST)
     }
 
-    fn keeps_secret(&self) -> bool {
-        self.login.iter().any(Field::has_secret)
-    }
-
     fn has_guests(&self) -> bool {
         matches!(self.platform.platform, NodePlatform::Proxmox | NodePlatform::Vmware | NodePlatform::Libvirt)
     }

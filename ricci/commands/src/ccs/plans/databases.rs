@@ -3,7 +3,6 @@
 
 use management::setup::databases::edits::{self, SettingsChange};
 use management::setup::databases::{Invalid, backups};
-use management::wire::api::Secret;
 use model::conf::edit::{Edit, apply, apply_all};
 use model::conf::secrets::sealed;
 use model::conf::services::poolers::{self, Pooler};
@@ -202,10 +201,7 @@ pub(super) fn set_password(options: &Options, host: NodeConnection, words: &[Str
         return Err(CcsError::new("the password must be one line that is not empty"));
     }
     let secret = format!("{}.password.{:08x}", database.name, nodes.random() >> 96);
-    let body = Secret { value };
-    for node in nodes.names() {
-        block_on((&nodes as &dyn Cluster).call(&node, calls::PUT_SECRET.of(&secret), &body))?;
-    }
+    block_on(procedures::secrets::store_on_all_nodes(&nodes, &[(secret.clone(), value)]))?;
     for found in sealed::references(&read.document).iter().filter(|it| it.value.trim() == former) {
         sealed::replace(&mut read.document, found, &secret);
     }

@@ -1,10 +1,8 @@
 //! Writes a configuration whose new passwords become secrets, also while a node is down.
 
-use management::wire::api::Secret;
 use model::conf::Document;
 use model::conf::secrets::sealed::{self, SecretLocation};
-use model::status::Membership;
-use procedures::Cluster;
+use procedures::secrets::store_on_all_nodes;
 
 use crate::ccs::command_line::options::Options;
 use crate::ccs::connection::cluster::Nodes;
@@ -39,24 +37,15 @@ pub(super) fn write_sealed(
     Ok(())
 }
 
-/// A node that misses a secret could not use it after its return, so all nodes must get it.
 fn with_secrets_stored(
     options: &Options,
     document: &Document,
     plain: Vec<SecretLocation>,
 ) -> Result<Document, CcsError> {
     let host = NodeConnection::selected(options, CcsError::new("only ricci stores secrets"))?;
-    let status = host.fetch(calls::STATUS, &())?;
-    if let Some(node) = status.nodes.iter().find(|node| node.configured && node.member != Membership::Member) {
-        return Err(CcsError::new(format!("{} is not a member", node.name)));
-    }
     let nodes = Nodes::of_host(options, host)?;
     let mut document = document.clone();
-    for (name, value) in sealed::extract_these(&mut document, plain, || uuid::Uuid::new_v4().as_fields().0) {
-        let secret = Secret { value };
-        for node in nodes.names() {
-            block_on((&nodes as &dyn Cluster).call(&node, calls::PUT_SECRET.of(&name), &secret))?;
-        }
-    }
+    let secrets = sealed::extract_these(&mut document, plain, || uuid::Uuid::new_v4().as_fields().0);
+    block_on(store_on_all_nodes(&nodes, &secrets))?;
     Ok(document)
 }

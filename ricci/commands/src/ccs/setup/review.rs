@@ -255,7 +255,7 @@ fn new_witness(wanted: &ClusterSpec, conf: &Conf) -> Result<Option<String>, CcsE
 /// `platform`: what the nodes report.
 pub(super) fn fencing_edits(wanted: &ClusterSpec, document: &Document, platform: Option<NodePlatform>) -> Vec<Edit> {
     if wanted.without_fencing {
-        return Vec::from_iter(view::read(document).0.and_then(|conf| conf.shorten_token()));
+        return Vec::from_iter(view::read(document).0.and_then(|conf| conf.choose_no_fencing()));
     }
     let mut edits = fencing::edits(document, &wanted.devices, wanted.watchdog_attributes().as_ref());
     edits.extend(guest_token::with_edits_ms(document, &edits, platform).map(set_token));

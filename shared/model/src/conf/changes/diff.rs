@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::diff_stack;
 use crate::conf::secrets::masking;
 use crate::conf::secrets::sealed::referred;
+use crate::conf::services::backups::RESTORED;
 use crate::conf::services::client_checks::ClientCheck;
 use crate::conf::services::placement::{Dimension, PlacementRule, Size, write_names};
 use crate::conf::services::poolers::Pooler;
@@ -259,6 +260,7 @@ fn diff_cluster(changes: &mut Changes, old: &Conf, new: &Conf) {
     changes.compare_switch("fence daemon", "fast failure detection", fast.0, fast.1);
     let storage = (before.allow_storage_fencing, after.allow_storage_fencing);
     changes.compare_switch("fence daemon", "allow storage fencing", storage.0, storage.1);
+    changes.compare_switch("fence daemon", "set up without fencing", before.no_fencing, after.no_fencing);
     changes.compare_switch("rm", "disabled", old.rm.disabled, new.rm.disabled);
     changes.compare_switch("rm", "central processing", old.rm.central_processing, new.rm.central_processing);
     changes.compare_switch("rm", "retry of failed starts", !old.rm.stay_stopped, !new.rm.stay_stopped);
@@ -330,7 +332,7 @@ fn diff_domain(changes: &mut Changes, subject: &Value, old: &Domain, new: &Domai
     changes.compare(subject, "name", &old.name, &new.name);
     changes.compare_switch(subject, "ordered", old.ordered, new.ordered);
     changes.compare_switch(subject, "restricted", old.restricted, new.restricted);
-    changes.compare_switch(subject, "nofailback", old.nofailback, new.nofailback);
+    changes.compare_switch(subject, "no failback", old.nofailback, new.nofailback);
     let earlier = by_key(&old.nodes, |(name, _)| name);
     let later = by_key(&new.nodes, |(name, _)| name);
     for (name, priority) in &new.nodes {
@@ -355,7 +357,12 @@ fn diff_database(changes: &mut Changes, subject: &Value, old: &Service, new: &Se
     let name = |service: &Service| service.database.as_ref().map(|database| database.name.clone());
     match (&old.database, &new.database) {
         (Some(before), Some(after)) if before.name == after.name => {
-            changes.compare_attributes(subject, &given(&before.attributes), &given(&after.attributes));
+            let [mut earlier, mut later] = [before, after].map(|database| given(&database.attributes));
+            // Its value is a serial number, which means nothing to a reader.
+            if earlier.remove(RESTORED) != later.remove(RESTORED) {
+                changes.push(ChangeKind::Changed, subject, sentence!("the last restore from a backup differs"));
+            }
+            changes.compare_attributes(subject, &earlier, &later);
             let poolers = |all: &[Pooler]| {
                 all.iter().map(|it| format!("{}@{it}", it.user)).reduce(|all, one| format!("{all}, {one}"))
             };

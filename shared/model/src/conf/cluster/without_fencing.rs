@@ -8,6 +8,9 @@ use crate::conf::types::{Conf, Service};
 /// The token timeout of a new cluster.
 pub const USUAL_TOKEN_MS: u64 = 3000;
 
+/// The attribute of `<fence_daemon>` that records the choice.
+pub const NO_FENCING: &str = "no_fencing";
+
 /// The edit that sets the token timeout.
 pub fn set_token(token_ms: u64) -> Edit {
     Edit::SetTotem { attributes: [("token".to_owned(), Some(token_ms.to_string()))].into() }
@@ -30,14 +33,22 @@ impl Conf {
 
     /// Whether the administrator has chosen to do without fencing, and no service waits for it.
     pub fn is_set_up_without_fencing(&self) -> bool {
-        // Until the first service exists, only the token shows the choice.
-        let is_new = self.has_short_token() && self.services_that_wait_for_fencing().next().is_none();
+        // Until the first service exists, only the token or `<fence_daemon no_fencing>` shows the choice.
+        let is_new = self.has_chosen_no_fencing() && self.services_that_wait_for_fencing().next().is_none();
         !self.has_fence_methods() && (is_new || !self.needs_fencing())
     }
 
-    /// The edit of the set-up without fencing. `None`: the token timeout is short already, or the administrator's own.
-    pub fn shorten_token(&self) -> Option<Edit> {
-        (self.totem.usual_token_ms() == USUAL_TOKEN_MS).then(|| set_token(SHORT_TOKEN_MS))
+    fn has_chosen_no_fencing(&self) -> bool {
+        self.has_short_token() || self.fence_daemon.no_fencing
+    }
+
+    /// The edit of the set-up without fencing; `None` if it was made already. A token timeout that the administrator
+    /// has chosen stays as it is.
+    pub fn choose_no_fencing(&self) -> Option<Edit> {
+        (!self.has_chosen_no_fencing()).then(|| match self.totem.usual_token_ms() {
+            USUAL_TOKEN_MS => set_token(SHORT_TOKEN_MS),
+            _ => Edit::SetFenceDaemon { attributes: [(NO_FENCING.to_owned(), Some("1".to_owned()))].into() },
+        })
     }
 }
 
@@ -52,7 +63,7 @@ mod tests {
         let mut document = new_document("c", &Vec::from_iter(nodes.iter().map(|node| (*node).into()))).unwrap();
         let fresh = load(&document.print()).accept().unwrap();
         assert!(!fresh.is_set_up_without_fencing());
-        let mut edits = Vec::from_iter(fresh.shorten_token());
+        let mut edits = Vec::from_iter(fresh.choose_no_fencing());
         edits.extend(serde_json::from_str::<Vec<Edit>>(&format!("[{more}]")).unwrap());
         apply_all(&mut document, &edits).unwrap();
         load(&document.print())
@@ -68,7 +79,7 @@ mod tests {
             let loaded = set_up(nodes, "");
             assert!(!warns(&loaded));
             let conf = loaded.accept().unwrap();
-            assert!(conf.is_set_up_without_fencing() && conf.shorten_token().is_none());
+            assert!(conf.is_set_up_without_fencing() && conf.choose_no_fencing().is_none());
             assert!(detection_ms(&conf) <= limit_ms);
         }
         let fencing = r#"{"edit":"add-fence-device","name":"d","agent":"fence_xvm","attributes":{}},

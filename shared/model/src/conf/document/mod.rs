@@ -4,6 +4,7 @@
 //! with findings, and is never edited. `view` interprets the content (nodes, services).
 
 pub mod encoding;
+pub mod merge;
 pub(super) mod parse;
 pub(super) mod splice;
 pub(super) mod xml;

@@ -1,54 +1,70 @@
 //! Restores an earlier version from the console. An open draft keeps its changes, or the restoration is refused.
 
-use model::conf::changes::diff::diff;
-use model::conf::load_view;
+use std::collections::BTreeSet;
+
+use model::conf::types::Conf;
 use model::sentence;
 use model::sentence::Text;
 
-use super::{EditBase, after_steps, combine};
-use crate::app::configuration::conf::{ChangeOutcome, CurrentConf};
+use super::{Merge, with_text};
+use crate::app::configuration::conf::{ChangeOutcome, moved};
+use crate::app::configuration::form_base::FormBase;
+use crate::app::configuration::forms::{EditBase, outdated_page};
 use crate::app::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 use crate::repo::configuration::drafts::StepContent;
 use crate::repo::configuration::versions::StoredConf;
 
-/// The text of a draft before and after an earlier version is restored in it.
-pub struct RestoredDraft {
-    before: String,
-    after: String,
+/// Why restoring the version `old` cannot undo the changes up to `now`.
+pub fn restore_obstacle(now: &Conf, old: &Conf) -> Option<Text> {
+    let nodes = |conf: &Conf| BTreeSet::from_iter(conf.nodes.iter().map(|node| node.name.clone()));
+    if nodes(now) != nodes(old) {
+        return Some("This version has other nodes. Add or delete nodes on the Nodes page first.".into());
+    }
+    let restores = |conf: &Conf, name| Some(conf.service(name)?.database.as_ref()?.restored());
+    let is_restored = |name| restores(old, name).is_some_and(|earlier| Some(earlier) < restores(now, name));
+    let name = now.services.iter().map(|service| &service.name).find(|name| is_restored(name))?.bare();
+    Some(
+        sentence!("{name} was restored from a backup after this version. Only another restore can undo that.", name)
+            .into(),
+    )
 }
 
-/// Whether `next` takes back something that `draft` has changed in `base`.
-fn loses_changes(base: &str, draft: &str, next: &str) -> bool {
-    let [Some(base), Some(draft), Some(next)] = [base, draft, next].map(load_view) else { return true };
-    let kept = diff(&base, &next);
-    diff(&base, &draft).iter().any(|change| !kept.contains(change))
+/// The databases that the version `old` would bring back into the cluster need more than their configuration.
+pub fn restore_warnings(now: &Conf, old: &Conf) -> Vec<Text> {
+    let deleted =
+        old.services.iter().filter(|it| it.database.is_some() && now.service_by_instance(it.instance()).is_none());
+    let warning = |name: &str| {
+        sentence!(
+            "The database {name} has run outside the cluster since it was deleted, so its replicas no longer match. \
+             You must discard each replica, which is then copied again.",
+            name
+        )
+    };
+    deleted.map(|service| warning(service.name.bare()).into()).collect()
 }
 
 impl App {
-    /// `None` if the user has no draft. Fails with a conflict if the draft would lose a change.
+    /// The text of the user's draft with an earlier version restored in it; `None` if the user has no draft. Fails with
+    /// a conflict if the draft would lose a change.
     pub async fn restored_draft(
         &self,
         who: &Principal,
         cluster: &Cluster,
         old: &StoredConf,
-    ) -> Result<Option<RestoredDraft>, AppError> {
-        let Some(draft) = self.repo.draft(cluster.id, who.id).await? else { return Ok(None) };
-        if self.current_conf(cluster).await?.stored.version != draft.base {
+    ) -> Result<Option<String>, AppError> {
+        let Some(draft) = self.load_draft(who, cluster).await? else { return Ok(None) };
+        if self.current_conf(cluster).await?.stored.version != draft.base.version {
             let text = "Your draft is based on an older version. Update or discard the draft first.";
             return Err(AppError::Conflict(text.into()));
         }
-        let base = self.base_of(cluster, &draft).await?;
-        let before = after_steps(&base.text, &draft.steps)?;
-        let restored = StoredConf { version: base.version, ..old.clone() };
-        let combined = combine((&base.text, &draft.steps), &before, &restored).text;
-        let Some(after) = combined.filter(|after| !loses_changes(&base.text, &before, after)) else {
+        let restored = with_text(&draft.base, old.text.clone());
+        draft.merge(&restored).and_then(Merge::combined).map(Some).ok_or_else(|| {
             let changes = Text::clauses(draft.steps.iter().map(|step| step.said()));
             let text =
                 sentence!("This conflicts with your draft ({changes}). Apply or discard the draft first.", changes);
-            return Err(AppError::Conflict(text.into()));
-        };
-        Ok(Some(RestoredDraft { before, after }))
+            AppError::Conflict(text.into())
+        })
     }
 
     /// `is_previewed`: the user has seen what happens to running services, so no draft is needed for that.
@@ -60,17 +76,19 @@ impl App {
         old: StoredConf,
     ) -> Result<ChangeOutcome, AppError> {
         let message = Text::from(sentence!("version {version} restored", version = old.version));
-        match self.restored_draft(who, cluster, &old).await? {
-            Some(RestoredDraft { before, after }) => {
-                let changed = "your draft has changed since you opened this page; reload the page and try again";
-                let step = |current: &CurrentConf| match current.stored.text == before {
-                    true => Ok(StepContent::Text(after)),
-                    false => Err(AppError::Conflict(changed.into())),
-                };
-                self.add_step(who, cluster, base.version, &message, step).await
-            }
+        let restored = self.restored_draft(who, cluster, &old).await?;
+        // It undoes all later changes, so the user must have seen them.
+        let newest = self.current_conf(cluster).await?.stored;
+        if newest.version != base.shown.version {
+            return Err(moved(base.shown.version, &newest));
+        }
+        if self.working_conf(who, cluster).await?.as_ref().map(FormBase::of) != Some(base.shown) {
+            return Err(outdated_page());
+        }
+        match restored {
+            Some(text) => self.add_to_draft(who, cluster, base.shown, &message, StepContent::Text(text)).await,
             None if is_previewed && !base.to_draft => {
-                self.put_text(who, cluster, base.version, message, old.text).await
+                self.put_text(who, cluster, newest.version, message, old.text).await
             }
             None => self.change_text(who, cluster, base, message, old.text).await,
         }

@@ -18,12 +18,11 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::app::configuration::conf::{ChangeOutcome, refused};
-use crate::app::configuration::drafts::EditBase;
+use crate::app::configuration::forms::EditBase;
 use crate::app::tasks::inputs::outline;
 use crate::app::tasks::lifecycle::Start;
 use crate::app::{App, AppError, Principal, errors_of};
 use crate::repo::clusters::Cluster;
-use crate::repo::configuration::versions::StoredConf;
 
 pub use offers::TemplateOffers;
 pub use procedures::templates::{Cloud, Finding, Review, RunningServers, ServiceFromTemplate, ServiceTemplate};
@@ -108,7 +107,8 @@ impl App {
             Box::pin(review(&self.reach(cluster), &wanted, &working.as_ref().unwrap_or(&current).text)).await?;
         let is_accepted = wanted.accept || form.is_some_and(|form| form.accepted == review.digest());
         if form.is_some() && !review.has_errors() {
-            self.refuse_used_addresses(cluster, &review, working.as_ref().unwrap_or(&current)).await?;
+            let text = &working.as_ref().unwrap_or(&current).text;
+            self.refuse_used_addresses(cluster, text, &review.creation.edits(text)).await?;
         }
         let needs_no_preview = review.is_clean() && !form.is_some_and(|form| form.wants_preview);
         if review.has_errors() || !(needs_no_preview || is_accepted) {
@@ -129,15 +129,15 @@ impl App {
         Ok(TemplateOutcome::Task(self.start(who, cluster, start).await?, Box::new(review)))
     }
 
-    /// The task would otherwise fail only after it has stopped the server.
-    async fn refuse_used_addresses(
+    /// The task that saves these edits would otherwise fail only after it has prepared the nodes.
+    pub(in crate::app) async fn refuse_used_addresses(
         &self,
         cluster: &Cluster,
-        review: &Review,
-        conf: &StoredConf,
+        text: &str,
+        edits: &[Edit],
     ) -> Result<(), AppError> {
-        let mut document = Document::parse(&conf.text).0;
-        apply_all(&mut document, &review.creation.edits(&conf.text)).map_err(|(_, error)| refused(error))?;
+        let mut document = Document::parse(text).0;
+        apply_all(&mut document, edits).map_err(|(_, error)| refused(error))?;
         let findings = Box::pin(self.objections(cluster, document.print())).await;
         let used = errors_of(&findings).find(|it| ["address-in-use", "address-taken"].contains(&it.rule.as_str()));
         let explain = |it: &model::conf::Finding| sentence!("{text}. {^hint}", text = it.text, hint = it.hint);

@@ -1,0 +1,2 @@
+-- A disabled account keeps its roles and tokens, but neither it nor its tokens are accepted.
+ALTER TABLE users ADD COLUMN is_disabled INTEGER NOT NULL DEFAULT 0;
