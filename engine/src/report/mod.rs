@@ -3,7 +3,7 @@
 pub(crate) mod adoption;
 mod databases;
 mod drill;
-mod fence_faults;
+pub(crate) mod fence_faults;
 mod fencing;
 pub(crate) mod predict;
 mod prerequisites;

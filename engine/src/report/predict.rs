@@ -27,8 +27,7 @@ use crate::message::{Decision, DecisionMessage, Hello, Rejoin, Report, ReportOut
 use crate::policy::agenda::ServiceQueue;
 use crate::policy::plan::{LocalInputs, LossDetection, PendingDecisions};
 use crate::policy::{make_plan, rebalance};
-use crate::report::fence_faults::{FenceFaults, FencingProgress};
-use crate::report::survival::{SilentMethods, faults_after_loss};
+use crate::report::fence_faults::{FenceFaults, FencingProgress, SilentMethods, faults_after_loss};
 use crate::state::address_record::{AddressReport, OutsideHolder, ProbeVerdict};
 use crate::state::copies::{CopyState, PreparationStep};
 use crate::state::copy_tasks::CopyTask;

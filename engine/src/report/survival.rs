@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::agents::fence_targets::{FenceTarget, fence_target, switches_guests};
 use model::agents::sbd::{self, SbdUse};
 use model::conf::cluster::watchdog;
-use model::conf::types::{Conf, FenceDevice, FenceInstance, FenceMethod, Node, Service};
+use model::conf::types::{Conf, FenceDevice, FenceMethod, Node, Service};
 use model::detection::forecast::{FencingTimes, Forecast, ForecastContext, NodeFailure};
-use model::ids::{NodeId, NodeName, ServiceName, Time};
+use model::ids::{NodeName, ServiceName, Time};
 use model::placement::why::NodeEligibility;
 use model::rhel6_text::{ResultCode, ServiceState};
 use model::sentence;
@@ -17,7 +17,7 @@ use model::survival::{Fault, Survival, SurvivalQuery, WeakPoint, WeakPointCause}
 
 use crate::engine::Engine;
 use crate::policy::obstacles::{no_place, obstacle};
-use crate::report::fence_faults::{FenceFaults, FencingProgress};
+use crate::report::fence_faults::{FenceFaults, FencingProgress, SilentMethods, Trial, fence_faults};
 use crate::report::predict::{AgentWork, Simulation};
 use crate::report::split::{after_reunion, sides_merge};
 use crate::report::without_fencing::address_wait;
@@ -48,15 +48,6 @@ const SEPARATE_AGENTS: [&str; 12] = [
     "fence_sanbox2",
     "fence_scsi",
 ];
-
-/// The fence methods whose devices have failed their queries, by node and name.
-pub type SilentMethods = BTreeSet<(NodeName, String)>;
-
-/// A failure and what it takes away.
-struct Trial {
-    fault: Fault,
-    lost: Vec<NodeId>,
-}
 
 /// The cluster after a failure: no side without quorum, and two if a split leaves both halves running.
 struct Aftermath<'a> {
@@ -261,23 +252,6 @@ impl Engine {
         trials.collect()
     }
 
-    /// A method that a new configuration changes is expected to work. A hypervisor that fails a query now would not
-    /// report a lost guest as gone, either.
-    pub(super) fn known_faults(&self, conf: &Conf, silent: &SilentMethods) -> FenceFaults {
-        let mut faults = FenceFaults::default();
-        for node in &conf.nodes {
-            let active = self.conf().and_then(|active| active.node(&node.name));
-            for (index, method) in (0..).zip(&node.methods) {
-                let is_unchanged = active.is_some_and(|active| active.methods.contains(method));
-                if is_unchanged && silent.contains(&(node.name.clone(), method.name.clone())) {
-                    faults.methods.insert((node.id, index));
-                    faults.unconfirmed_guests.extend(method.devices.iter().any(is_hypervisor).then_some(node.id));
-                }
-            }
-        }
-        faults
-    }
-
     fn after_failure<'a>(&self, before: &Simulation<'a>, trial: &Trial, known: &FenceFaults) -> Aftermath<'a> {
         let faults = fence_faults(&before.conf, trial, known);
         let mut after = self.predict_trial(before, trial, &faults);
@@ -361,10 +335,6 @@ fn has_second_link(conf: &Conf) -> bool {
     conf.nodes.iter().all(|node| node.altname.is_some())
 }
 
-fn is_hypervisor(device: &FenceInstance) -> bool {
-    switches_guests(&device.agent)
-}
-
 fn weak_points(
     before: &Simulation<'_>,
     after: &Aftermath<'_>,
@@ -439,38 +409,6 @@ fn pairs(members: &[&Node], services: usize) -> Result<Vec<Trial>, Refusal> {
         return Err(Refusal { code: ResultCode::Failure, text: text.into() });
     }
     Ok(trials)
-}
-
-/// The faults of fence devices when a node loses power.
-pub(super) fn faults_after_loss(conf: &Conf, node: &NodeName, known: &FenceFaults) -> FenceFaults {
-    let lost = Vec::from_iter(conf.node(node).map(|node| node.id));
-    fence_faults(conf, &Trial { fault: Fault::Node { node: node.clone() }, lost }, known)
-}
-
-/// Adds the methods that use the failed device, and those that the failure itself defeats.
-fn fence_faults(conf: &Conf, trial: &Trial, known: &FenceFaults) -> FenceFaults {
-    let is_broken = |name: &str| matches!(&trial.fault, Fault::FenceDevice { device, .. } if device == name);
-    let failure =
-        if matches!(trial.fault, Fault::PlugPulled { .. }) { NodeFailure::PlugPulled } else { NodeFailure::PowerOff };
-    let is_host = matches!(&trial.fault, Fault::FenceDevice { guests, .. } if !guests.is_empty());
-    let fails = |method: &FenceMethod| {
-        failure.defeats(method)
-            || method.devices.iter().any(|one| is_broken(&one.device) || (is_host && is_hypervisor(one)))
-    };
-    let mut faults = known.clone();
-    // In a split, any node may be fenced.
-    for node in conf.nodes.iter().filter(|node| trial.lost.is_empty() || trial.lost.contains(&node.id)) {
-        faults.methods.extend((0..).zip(&node.methods).filter(|(_, it)| fails(it)).map(|(at, _)| (node.id, at)));
-        // A guest that is only cut off is still on, and may be paused together with its watchdog.
-        if matches!(trial.fault, Fault::Link { .. }) {
-            faults.unconfirmed_guests.insert(node.id);
-        }
-        // vCenter can keep reporting the last state of a guest whose host is gone.
-        if is_host && node.hypervisors().iter().any(|one| one.agent.starts_with("fence_vmware")) {
-            faults.unconfirmed_guests.insert(node.id);
-        }
-    }
-    faults
 }
 
 /// Whether the service runs, and its database accepts commits.

@@ -38,7 +38,7 @@ const ENGINE: LayeredCrate = LayeredCrate {
 const BACKEND: LayeredCrate = LayeredCrate {
     name: "luci/backend",
     layers: &[
-        &["clock", "ids", "language", "machine", "proxies", "spawn", "tokens", "url"],
+        &["clock", "ids", "language", "machine", "proxies", "spawn", "tokens", "typed_secrets", "url"],
         &["tls"],
         &["repo"],
         &["incidents", "remedies", "ricci_client"],

@@ -241,7 +241,8 @@ impl Engine {
                     probe.pinged_at = Some(now);
                     probe.echoing_owner = has_echoed.then_some(owner);
                 }
-                None
+                let is_recovering = record.is_some_and(|record| record.addresses.is_cut_off(self.me, Some(owner)));
+                (is_recovering && result.has_carrier).then_some(DOUBT_PAUSE_MS)
             }
             Purpose::Verify { .. } => {
                 probe.silent_probes = probe.silent_probes.saturating_add(1);
@@ -328,6 +329,8 @@ impl Engine {
                 contact(false, probe.since)
             }
             // A node that has lost the service for its dead link must not get it back before it has probed again.
+            // That needs the contacts of both nodes, so they outlast the move.
+            Purpose::Links if record.state != ServiceState::Started => known,
             Purpose::Links | Purpose::Verify { .. } if record.owner != Some(self.me) => known,
             _ => None,
         }

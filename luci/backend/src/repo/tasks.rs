@@ -217,11 +217,12 @@ impl Repo {
     /// configuration of a new cluster. Returns false if the task has not failed.
     pub async fn correct_task_nodes(&self, task: &Task, nodes: &[&Node], first: Option<&StoredConf>) -> Result<bool> {
         let mut tx = self.pool.begin().await?;
-        let reset = self.query("UPDATE tasks SET confirmed_at = NULL WHERE id = $1 AND state = 'failed'");
-        if reset.bind(&task.id).execute(&mut tx).await?.rows_affected() != 1 {
+        let reset = self.query("UPDATE tasks SET confirmed_at = NULL, input = $2 WHERE id = $1 AND state = 'failed'");
+        if reset.bind(&task.id).bind(&task.input).execute(&mut tx).await?.rows_affected() != 1 {
             return Ok(false);
         }
-        for node in nodes {
+        // The input of a pairing holds its address until it has succeeded.
+        for node in nodes.iter().filter(|_| task.kind != TaskKind::PairNode) {
             self.query("UPDATE nodes SET name = $2, host = $3, port = $4, fingerprint = NULL WHERE id = $1")
                 .bind(node.id)
                 .bind(node.name.as_str())
@@ -229,6 +230,8 @@ impl Repo {
                 .bind(i64::from(node.port))
                 .execute(&mut tx)
                 .await?;
+        }
+        for node in nodes {
             self.query("UPDATE task_steps SET state = 'failed' WHERE task_id = $1 AND node_id = $2 AND step = $3")
                 .bind(&task.id)
                 .bind(node.id)

@@ -1,6 +1,6 @@
 //! Administration of accounts: roles, sessions and tokens.
 
-use crate::http::layout::confirmation::unconfirmed;
+use crate::http::layout::confirmation::{overwrites, unconfirmed};
 use axum::extract::{Path, State};
 use backend::app::accounts::users::Roles;
 use backend::app::{App, Principal};
@@ -18,7 +18,7 @@ use views::components::form_errors::FormErrors;
 use super::users_panel::users_page;
 use crate::http::layout::error::PageError;
 use crate::http::layout::forms::Fields;
-use crate::http::layout::page::{Page, go, render, shell};
+use crate::http::layout::page::{Page, go, render, render_refused, shell};
 use crate::http::layout::submit::{NextPage, respond};
 use crate::http::session::PostedForm;
 
@@ -103,6 +103,10 @@ pub(in crate::http) async fn set_roles(
     Path(name): Path<String>,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
+    let stored = user_page(&app, who.clone(), &name, FormErrors::default()).await?;
+    if let Some(errors) = overwrites(&stored.roles_digest(), &fields) {
+        return render_refused(&UserPage { errors, ..stored });
+    }
     let result = app.set_roles(&who, &name, &sent_roles(&fields)).await;
     done(&app, who, &name, result, sentence!("roles of {name} updated", name)).await
 }

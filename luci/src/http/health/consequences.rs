@@ -15,7 +15,7 @@ use model::rhel6_text::ServiceState;
 use model::sentence;
 use model::sentence::Text;
 use model::status::{Command, FactKind, Membership, NodeStatus, ServiceStatus};
-use procedures::clusters::quorum::is_lost_without;
+use procedures::runner::quorum::is_lost_without;
 use views::components::moves::costs;
 
 /// A confirmation must also open while the cluster does not respond.

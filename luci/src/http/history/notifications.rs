@@ -1,6 +1,6 @@
 //! Pages for notifications: channels, messages, and planned work that silences them.
 
-use crate::http::layout::confirmation::unconfirmed;
+use crate::http::layout::confirmation::{overwrites, unconfirmed};
 use axum::extract::{Path, Query, State};
 use backend::app::history::notifications::{NewChannel, address};
 use backend::app::{App, AppError, Principal};
@@ -17,7 +17,7 @@ use views::history::notifications::{ChannelPage, NotificationsPage};
 use super::notifications_panel::notifications_panel;
 use crate::http::layout::error::PageError;
 use crate::http::layout::forms::Fields;
-use crate::http::layout::page::{Page, at, go, render, shell};
+use crate::http::layout::page::{Page, at, go, render, render_refused, shell};
 use crate::http::layout::submit::{NextPage, respond};
 use crate::http::session::PostedForm;
 
@@ -59,14 +59,18 @@ pub(in crate::http) async fn add_form(
     render(&page(&app, who, None, channel, FormErrors::default()).await?)
 }
 
-pub(in crate::http) async fn channel(State(app): State<App>, who: Principal, Path(id): Path<i64>) -> Page {
+async fn stored_page(app: &App, who: Principal, id: i64) -> Result<ChannelPage, PageError> {
     let channel = app.channel(ChannelId(id)).await?;
     let cluster = match channel.cluster {
         Some(cluster) => app.repo.cluster(cluster).await?.map(|cluster| cluster.name),
         None => None,
     };
     let sent = NewChannel { name: channel.name, target: channel.target, cluster, severity: channel.severity };
-    render(&page(&app, who, Some(channel.id), sent, FormErrors::default()).await?)
+    page(app, who, Some(channel.id), sent, FormErrors::default()).await
+}
+
+pub(in crate::http) async fn channel(State(app): State<App>, who: Principal, Path(id): Path<i64>) -> Page {
+    render(&stored_page(&app, who, id).await?)
 }
 
 /// The value of a select field.
@@ -116,7 +120,9 @@ async fn store(app: &App, who: Principal, id: Option<ChannelId>, fields: &Fields
     let stored = app.set_channel(&who, id, sent.clone()).await;
     let next = stored
         .map(|_| NextPage::message(PAGE, sentence!("{name} saved. Send a test message to check it", name = sent.name)));
-    respond(app, who, next, |who, errors| page(app, who, id, sent, errors)).await
+    let shown = fields.text("shown").to_owned();
+    let again = |who, errors| async move { Ok(ChannelPage { shown, ..page(app, who, id, sent, errors).await? }) };
+    respond(app, who, next, again).await
 }
 
 pub(in crate::http) async fn add(State(app): State<App>, PostedForm { who, fields }: PostedForm) -> Page {
@@ -128,6 +134,10 @@ pub(in crate::http) async fn change(
     Path(id): Path<i64>,
     PostedForm { who, fields }: PostedForm,
 ) -> Page {
+    let stored = stored_page(&app, who.clone(), id).await?;
+    if let Some(errors) = overwrites(&stored.shown, &fields) {
+        return render_refused(&ChannelPage { errors, ..stored });
+    }
     store(&app, who, Some(ChannelId(id)), &fields).await
 }
 

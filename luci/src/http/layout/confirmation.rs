@@ -3,6 +3,7 @@
 
 use model::sentence::Text;
 use views::components::confirm::ConfirmPage;
+use views::components::form_errors::FormErrors;
 
 use super::forms::Fields;
 use super::page::{Page, render, render_refused};
@@ -27,4 +28,10 @@ pub(in crate::http) fn unconfirmed(question: ConfirmPage, fields: &Fields) -> Op
     }
     let error = outdated(&question.digest(), fields).or_else(|| fields.name_error(question.type_name.as_ref()?))?;
     Some(render_refused(&ConfirmPage { error: Some(error), ..question }))
+}
+
+/// For a form that replaces one of luci's own records: the error if the record is no longer what the form has shown.
+pub(in crate::http) fn overwrites(digest: &str, fields: &Fields) -> Option<FormErrors> {
+    let text = "Nothing was saved, because somebody else has changed this meanwhile. The form now shows their values.";
+    fields.optional("shown").filter(|shown| shown != digest).map(|_| FormErrors(vec![("form".into(), text.into())]))
 }

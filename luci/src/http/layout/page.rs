@@ -80,9 +80,15 @@ pub(in crate::http) async fn cluster_shell(
     panels: &str,
 ) -> Result<Shell, PageError> {
     let live = format!("/clusters/{}/events-stream?tab={tab}&panels={panels}", encode(&cluster.name));
+    Ok(Shell {
+        draft: draft(app, &who, cluster).await?,
+        ..frame(app, who, &cluster.name, tab, Some(&cluster.name), live).await?
+    })
+}
+
+async fn draft(app: &App, who: &Principal, cluster: &Cluster) -> Result<Option<DraftLine>, PageError> {
     let draft = app.repo.draft(cluster.id, who.id).await?;
-    let draft = draft.map(|draft| DraftLine { base: draft.base.to_string(), steps: draft.steps.len() });
-    Ok(Shell { draft, ..frame(app, who, &cluster.name, tab, Some(&cluster.name), live).await? })
+    Ok(draft.map(|draft| DraftLine { base: draft.base.to_string(), steps: draft.steps.len() }))
 }
 
 /// The frame of a form or a confirmation about a part of a cluster: the cluster's menu stays.
@@ -94,7 +100,10 @@ pub(in crate::http) async fn form_shell(
     tab: &'static str,
 ) -> Result<Shell, PageError> {
     let live = format!("/clusters/{}/events-stream?tab={tab}", encode(&cluster.name));
-    frame(app, who, title, tab, Some(&cluster.name), live).await
+    Ok(Shell {
+        draft: draft(app, &who, cluster).await?,
+        ..frame(app, who, title, tab, Some(&cluster.name), live).await?
+    })
 }
 
 /// The known state of the cluster; empty if luci does not watch it.

@@ -6,6 +6,7 @@ use axum::response::{IntoResponse, Redirect};
 use backend::app::nodes::actions::NodeOrder;
 use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
+use backend::repo::history::events::Event;
 use backend::repo::requests::RequestState;
 use backend::url::part;
 use management::formats::commands;
@@ -147,8 +148,10 @@ async fn order_page(
     paragraphs = warning.map_or(paragraphs, |warning| vec![warning]);
     paragraphs.extend(consequences(app, cluster, node, order).await?);
     let back = node_address(cluster, node);
-    // A confirmation that a node is off must not apply to a later failure of it.
-    let boot = snapshot(app, cluster).live().and_then(|status| status.node(&node.into())?.boot_id.clone());
+    // A confirmation, above all that a node is off, must not apply after the node has been back.
+    let events = app.latest_events(cluster).await?;
+    let is_return = |it: &&Event| it.kind == "cluster-formed" || (it.kind == "node-joined" && it.subject == node);
+    let joined = events.iter().find(is_return).map(|event| ("joined".to_owned(), event.id.to_string()));
     let page = ConfirmPage {
         shell: form_shell(app, who, cluster, &heading, "nodes").await?,
         heading,
@@ -160,7 +163,7 @@ async fn order_page(
         type_name: (stops_all || matches!(order, "acknowledge-fence" | FORCE_ACKNOWLEDGE | "delete"))
             .then(|| node.to_owned()),
         base: None,
-        hidden: Vec::from_iter(boot.map(|boot| ("boot".to_owned(), boot.0))),
+        hidden: Vec::from_iter(joined),
         commands: commands_of(order, node),
         back,
         error,

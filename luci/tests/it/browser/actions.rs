@@ -1227,6 +1227,10 @@ impl ActionRun {
         self.come_from_heartbeat().await;
         self.preview_pacemaker().await;
 
+        // A failed task of an earlier story prevents the removal.
+        for task in self.luci.app.repo.open_tasks().await.unwrap() {
+            self.judge.submit(&format!("/tasks/{}", task.id), &format!("/tasks/{}/give-up", task.id), &[]).await;
+        }
         let remove = story(
             of_cluster!("/remove"),
             alpha!("/remove"),

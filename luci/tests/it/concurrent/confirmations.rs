@@ -1,5 +1,7 @@
 //! A confirmation counts only for the question that was read.
 
+use model::status::{FactKind, Subject};
+
 use super::{ALPHA, WEB, shop};
 use crate::support::console::CONFIRM;
 use crate::support::forms::{Form, crawl};
@@ -83,4 +85,16 @@ async fn stop_of_a_cluster_lets_no_service_fail_over() {
     let (mut stage, _) = shop().await;
     stage.done(ALPHA, "/clusters-order", &[("order", "stop"), ("cluster", "alpha"), CONFIRM]).await;
     assert_eq!(stage.fake.change(|world| world.stops_of_all_nodes), 3);
+}
+
+#[tokio::test]
+async fn confirmation_that_a_node_is_off_does_not_count_for_its_next_failure() {
+    let (mut stage, _) = shop().await;
+    crate::overview::sizes::lose(&stage.fake, "node3");
+    stage.browser.wait_for(&format!("{ALPHA}/nodes"), "acknowledge-fence").await;
+    let question = stage.browser.get(&format!("{ALPHA}/nodes/node3/acknowledge-fence")).await;
+    let form = Form::with(&question, "confirmed").set("type-name", "node3");
+    stage.fake.change(|world| world.fact(Subject::Node("node3".into()), FactKind::NodeJoined, "node3 was back"));
+    stage.browser.wait_for(&format!("{ALPHA}/events"), "node3 was back").await;
+    assert!(form.send(&mut stage.browser).await.text().contains(OUTDATED));
 }

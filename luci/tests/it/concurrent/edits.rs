@@ -165,3 +165,41 @@ async fn password_stays_in_the_configuration_while_a_node_cannot_store_it() {
     assert!(stage.conf("node1").contains("passwd=\"sesame\""), "{}", stage.conf("node1"));
     assert!(stage.browser.get(&next).await.text().contains("the password is stored in cluster.conf"));
 }
+
+#[tokio::test]
+async fn button_that_adds_to_a_draft_does_so_after_the_draft_was_discarded() {
+    let (mut stage, _) = shop().await;
+    for (page, field, value) in
+        [("/services/service:web/tags", "tags", "anna"), ("/services/service:db/delete", "x", "")]
+    {
+        begin(&mut stage).await;
+        let shown = stage.browser.get(&format!("{ALPHA}{page}")).await;
+        assert!(shown.text().contains("Add to draft") && shown.body.contains("autocomplete=\"off\""), "{page}");
+        let form = Form::to(&shown, page.rsplit('/').next().unwrap()).set(field, value);
+        stage.done(DRAFT, &format!("{DRAFT}/discard"), &[]).await;
+        let before = stage.conf("node1");
+        form.press(form.buttons[0].as_ref(), &mut stage.browser).await;
+        assert!(
+            stage.conf("node1") == before && stage.browser.get(ALPHA).await.body.contains("review-draft"),
+            "{page}"
+        );
+        stage.done(DRAFT, &format!("{DRAFT}/discard"), &[]).await;
+    }
+}
+
+#[tokio::test]
+async fn channel_and_roles_that_somebody_else_has_changed_are_not_overwritten() {
+    let (mut stage, mut bert) = shop().await;
+    stage.luci.login("otto", backend::repo::accounts::users::Role::Viewer).await;
+    let hook = [("kind", "webhook"), ("name", "ops"), ("url", "http://127.0.0.1:9/")];
+    stage.done("/add-notification", "/add-notification", &hook).await;
+    for (page, field, value) in [("/notifications/1", "name", "night"), ("/users/otto", "everywhere", "operator")] {
+        let form = Form::with(&stage.browser.get(page).await, "shown");
+        assert!(Form::with(&bert.get(page).await, "shown").set(field, value).send(&mut bert).await.location.is_some());
+        let refused = form.send(&mut stage.browser).await;
+        assert!(refused.text().contains("somebody else has changed this"), "{}", refused.text());
+        let again = Form::with(&refused, "shown");
+        assert_eq!(again.get(field), Some(value));
+        assert!(again.send(&mut stage.browser).await.location.is_some());
+    }
+}

@@ -92,3 +92,31 @@ async fn existing_cluster_needs_the_right_password_and_its_address_can_be_correc
     Form::to(&failed, "/retry").set("node-0-secret", PASSWORD).send(browser).await;
     browser.wait_for(&task, "task-done").await;
 }
+
+#[tokio::test]
+async fn machine_outside_of_the_cluster_is_not_paired_as_a_member_and_the_address_can_be_corrected() {
+    let mut stage = stage(Fake::new(), &["node1", "node2"]).await;
+    let cluster = stage.luci.app.cluster("alpha").await.unwrap();
+    let port = async || stage.luci.app.node(&cluster, "node1").await.unwrap().port;
+    let before = port().await;
+    let spare = Fake::new().node("spare").await;
+    let browser = &mut stage.browser;
+    let form = Form::to(&browser.get(&format!("{ALPHA}/nodes/node1/pair")).await, "/pair");
+    let form = form.set("node-0-secret", PASSWORD).set("node-0-port", &spare.address.port().to_string());
+    let task = form.send(browser).await.location.unwrap();
+    confirm(browser, &task).await;
+    let failed = browser.wait_for(&task, "task-failed").await;
+    assert!(failed.text().contains("is spare, so it cannot also be node1"), "{}", failed.text());
+    assert_eq!(port().await, before);
+    let moved = stage.fake.node("node1").await.address.port();
+    Form::to(&failed, "/retry")
+        .set("node-0-port", &moved.to_string())
+        .set("node-0-secret", PASSWORD)
+        .send(browser)
+        .await;
+    browser.wait_for(&task, "confirm-pairing").await;
+    assert_eq!(port().await, before);
+    confirm(browser, &task).await;
+    browser.wait_for(&task, "task-done").await;
+    assert_eq!(port().await, moved);
+}

@@ -151,6 +151,11 @@ impl UserPage {
         choice(self.everywhere)
     }
 
+    /// Identifies the roles that the form shows.
+    pub fn roles_digest(&self) -> String {
+        model::conf::digest(&format!("{:?} {:?}", self.everywhere, self.roles)).0
+    }
+
     /// Base path of this account's forms.
     pub fn root(&self) -> String {
         format!("/users/{}", self.name)

@@ -32,17 +32,9 @@ pub struct ConfirmPage {
     pub way_on: Option<(Text, String)>,
 }
 
-/// Identifies what a question has shown. Estimated times are left out, because they do not change its meaning.
+/// Identifies what a question has shown.
 pub fn digest<'a>(texts: impl IntoIterator<Item = &'a Text>, values: impl IntoIterator<Item = &'a str>) -> String {
-    let words = |text: &Text| match text.sentence() {
-        Some(sentence) => {
-            let values = sentence.args.iter().filter(|(name, _)| *name != "time").map(|(_, value)| value.to_string());
-            Vec::from_iter(values.chain([sentence.id.to_string()])).join("\n")
-        }
-        None => text.to_string(),
-    };
-    let parts = texts.into_iter().map(words).chain(values.into_iter().map(str::to_owned));
-    model::conf::digest(&Vec::from_iter(parts).join("\n")).0
+    model::conf::digest(&Vec::from_iter(texts.into_iter().map(Text::as_str).chain(values)).join("\n")).0
 }
 
 impl ConfirmPage {

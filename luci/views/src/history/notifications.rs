@@ -110,6 +110,8 @@ pub struct ChannelPage {
     pub webhook: Option<Webhook>,
     pub clusters: Vec<String>,
     pub errors: FormErrors,
+    /// The digest of the stored values with which the form began. It covers no secret.
+    pub shown: String,
 }
 
 impl ChannelPage {
@@ -133,7 +135,9 @@ impl ChannelPage {
             ),
         };
         let cluster = channel.cluster.unwrap_or_default();
-        Self { shell, id, name: channel.name, cluster, severity: channel.severity, mail, webhook, clusters, errors }
+        let NewChannel { name, severity, .. } = channel;
+        let shown = model::conf::digest(&serde_json::json!([name, cluster, severity, mail, webhook]).to_string()).0;
+        Self { shell, id, name, cluster, severity, mail, webhook, clusters, errors, shown }
     }
 
     pub fn action(&self) -> String {

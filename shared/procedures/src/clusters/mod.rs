@@ -6,5 +6,4 @@ pub mod leave;
 pub mod maintenance;
 pub mod managers;
 pub mod network_work;
-pub mod quorum;
 pub mod witness;

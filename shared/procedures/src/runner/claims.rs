@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::clusters::quorum::is_lost_without;
+use crate::runner::quorum::is_lost_without;
 use calls::claims::{Claim, Lease, LeaseAction, LeaseRequest};
 use futures_util::future::{Either, join_all, select};
 use model::ids::NodeName;

@@ -9,5 +9,6 @@ pub(crate) mod failure;
 pub(crate) mod guard;
 pub(crate) mod preview;
 pub(crate) mod procedure;
+pub mod quorum;
 pub(crate) mod stages;
 pub(crate) mod task;

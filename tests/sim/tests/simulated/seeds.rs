@@ -155,7 +155,8 @@ fn every_shortcut_of_the_database_protocol_loses_a_commit() {
 #[test]
 fn clients_are_served_beside_a_half_broken_node() {
     let options = Options { half_broken: true, ..Options::default() };
-    for seed in 0..300 {
+    // In the last two, a weighted check draws the service back to a lossy port, and an alarm ends late.
+    for seed in (0..300).chain([3_015_197, 3_000_002]) {
         assert_eq!(run_seed(seed, &options).violation, None, "look at it: sim --half-broken --seed {seed} --trace");
     }
 }

@@ -16,7 +16,6 @@ use model::ids::{ConfDigest, ConfVersion, NodeName};
 use model::sentence;
 use model::sentence::Text;
 
-use super::secrets::ExtractedSecrets;
 use crate::app::clusters::setup;
 use crate::app::{App, AppError, Principal, errors_of};
 use crate::clock;
@@ -130,7 +129,9 @@ impl ConfChange<'_> {
         let edited = start_guards::add(&current.stored.text, &edited);
         let raised = fence_token::raise(&current.stored.text, &edited, VersionSource::Edit);
         let edited = raised.as_ref().map_or(&edited, |it| &it.text);
-        let ExtractedSecrets { text, obstacle, .. } = app.seal(self.cluster, &current.stored.text, edited).await?;
+        let sealed = app.seal(self.cluster, &current.stored.text, edited).await?;
+        let text = sealed.text;
+        let obstacle = sealed.obstacle;
         let mut loaded = conf::load(&text);
         let digest = conf::digest(&text);
         // Same rule as on the nodes: existing errors do not block other changes.

@@ -99,8 +99,28 @@ async fn contact(app: &App, task: &Task, stored: &Node) -> Result<Text, AppError
     .into())
 }
 
-async fn pair(app: &App, task: &Task, node: &Node) -> Result<Text, AppError> {
-    let node = &app.node_of_task(task, node.clone()).await?;
+/// Whether a machine can be this node of an existing cluster, perhaps after a reinstallation.
+async fn may_be(
+    app: &App,
+    task: &Task,
+    stored: &Node,
+    fingerprint: Option<&String>,
+    report: &NodeReport,
+) -> Result<bool, AppError> {
+    let Some(cluster) = task.cluster_id else { return Ok(true) };
+    let snapshot = app.watchers.snapshot(cluster);
+    let status = snapshot.as_ref().and_then(|snapshot| snapshot.live());
+    let is_online = status.and_then(|status| status.node(&stored.name)).is_some_and(|node| node.online);
+    let own = app.repo.cluster(cluster).await?.map(|cluster| cluster.name);
+    let has_conf = report.conf.as_ref().is_some_and(|conf| Some(&conf.cluster) == own.as_ref());
+    let first_label = |name: &str| name.split('.').next().map(str::to_lowercase);
+    let names = [stored.name.as_str()].into_iter().chain(stored.report.as_ref().map(|it| it.hostname.as_str()));
+    let has_name = names.map(first_label).any(|name| name == first_label(&report.hostname));
+    Ok(stored.fingerprint.as_ref() == fingerprint || has_conf || (has_name && !is_online))
+}
+
+async fn pair(app: &App, task: &Task, stored: &Node) -> Result<Text, AppError> {
+    let node = &app.node_of_task(task, stored.clone()).await?;
     let ricci = app.clients.of(node)?;
     let is_trusted = match ricci.call(calls::NODE, &()).await {
         Ok(_) => true,
@@ -132,7 +152,9 @@ async fn pair(app: &App, task: &Task, node: &Node) -> Result<Text, AppError> {
     let status = if report.rgmanager.running { ricci.call(calls::STATUS, &()).await.ok() } else { None };
     let local = status.and_then(|status| status.nodes.into_iter().find(|it| it.local)).map(|it| it.name);
     let own = local.unwrap_or_else(|| report.hostname.as_str().into());
-    if other_nodes(app, task, node).await?.iter().any(|other| other.name == own) {
+    if other_nodes(app, task, node).await?.iter().any(|other| other.name == own)
+        || (task.kind == TaskKind::PairNode && !may_be(app, task, stored, node.fingerprint.as_ref(), &report).await?)
+    {
         return Err(wrong_machine(node, &own));
     }
     app.repo.set_endpoint(node).await?;

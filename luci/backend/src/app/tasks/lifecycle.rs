@@ -68,10 +68,13 @@ pub fn can_cancel_running(task: &Task, steps: &[Step]) -> bool {
     task.state == TaskState::Running && can_undo
 }
 
-/// Whether the name and address of the step's node can be corrected: no node has a configuration with them yet.
+/// Whether the name and address of the step's node can be corrected: no node has a configuration with them yet. A node
+/// that is paired again can only get another address.
 pub fn is_correctable(task: &Task, step: &Step) -> bool {
+    let is_paired_again = || matches!(input(task), Ok(Input::PairNode { node, .. }) if node == step.node);
     task.state == TaskState::Failed
-        && matches!(task.kind, TaskKind::CreateCluster | TaskKind::AddNode | TaskKind::ImportCluster)
+        && (matches!(task.kind, TaskKind::CreateCluster | TaskKind::AddNode | TaskKind::ImportCluster)
+            || is_paired_again())
         && step.state == StepState::Failed
         && [join::Step::Contact.name(), join::Step::Pair.name()].contains(&step.step.as_str())
 }
@@ -263,7 +266,7 @@ impl App {
                 "the details of this node can no longer be corrected in this task; reload the page".into(),
             )
         };
-        let task = self.own_task(id).await?;
+        let mut task = self.own_task(id).await?;
         let steps = self.repo.steps(id).await?;
         if !corrections.iter().all(|(row, _)| steps.iter().any(|step| step.node == *row && is_correctable(&task, step)))
         {
@@ -273,9 +276,18 @@ impl App {
         let client = Journal::open(self, task.clone()).await?.0.nodes;
         let mut nodes = client.known().await?;
         let cluster = client.cluster.as_ref();
+        for node in &mut nodes {
+            *node = self.node_of_task(&task, node.clone()).await?;
+        }
         let changed = apply_corrections(&mut nodes, corrections)?;
-        if changed.is_empty() {
-            return Ok(());
+        let Some((old_name, Node { name, host, port, .. })) = changed.first() else { return Ok(()) };
+        if let Input::PairNode { node, others, .. } = input(&task)? {
+            if name != old_name {
+                return Err(AppError::field("name", "a node cannot be renamed; enter only its address"));
+            }
+            let target = Some(NewNode { name: name.clone(), host: host.clone(), port: *port });
+            let input = serde_json::to_string(&Input::PairNode { node, others, target });
+            task.input = input.map_err(|error| AppError::Internal(error.to_string()))?;
         }
         let names: Vec<NodeName> = nodes.into_iter().map(|node| node.name).collect();
         let new_name =

@@ -132,23 +132,50 @@ fn changed_element(versions: ElementVersions<'_>) -> Option<Side> {
     changed_side(versions, |one, other| is_same(*one, *other))
 }
 
+/// The key of a child, and how many earlier siblings have the same.
+type ChildKey = (String, usize);
+
+fn keyed_children(parent: Option<&NewElement>) -> Vec<(ChildKey, &NewElement)> {
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    let keyed = parent.into_iter().flat_map(|parent| &parent.children).map(|child| {
+        let key = key(&child.name, &child.attributes);
+        ((key.clone(), *counts.entry(key).and_modify(|count| *count += 1).or_default()), child)
+    });
+    keyed.collect()
+}
+
+/// A child that replaces one of its kind is that child with another name or address, and gets its key. Otherwise a
+/// service could end up with both the old and the new address. Nodes and services have an identity of their own.
+fn follow_renames(base: &[(ChildKey, &NewElement)], side: &mut [(ChildKey, &NewElement)]) {
+    let keys = |children: &[(ChildKey, &NewElement)]| BTreeSet::from_iter(children.iter().map(|(key, _)| key.clone()));
+    let earlier = keys(base);
+    let present = keys(side);
+    let mut removed = Vec::from_iter(base.iter().filter(|(key, _)| !present.contains(key)));
+    removed.retain(|(_, child)| !matches!(child.name.as_str(), "service" | "vm" | "clusternode"));
+    for (key, child) in side.iter_mut().filter(|(key, _)| !earlier.contains(key)) {
+        if let Some(place) = removed.iter().position(|(_, old)| old.name == child.name) {
+            key.clone_from(&removed.remove(place).0);
+        }
+    }
+}
+
 /// The versions of each child, in the merged order.
 fn matched_children<'a>(
     parents: ElementVersions<'a>,
     on_conflict: &mut dyn FnMut() -> Side,
 ) -> Vec<ElementVersions<'a>> {
-    let mut all: BTreeMap<(String, usize), ElementVersions<'a>> = BTreeMap::new();
-    let mut orders: Versions<Vec<(String, usize)>> = Default::default();
-    for (version, parent) in parents.into_iter().enumerate() {
-        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-        for child in parent.into_iter().flat_map(|parent| &parent.children) {
-            let key = key(&child.name, &child.attributes);
-            let numbered = (key.clone(), *counts.entry(key).and_modify(|count| *count += 1).or_default());
-            all.entry(numbered.clone()).or_default()[version] = Some(child);
-            orders[version].push(numbered);
+    let [base, mut mine, mut theirs] = parents.map(keyed_children);
+    follow_renames(&base, &mut mine);
+    follow_renames(&base, &mut theirs);
+    let mut all: BTreeMap<ChildKey, ElementVersions<'a>> = BTreeMap::new();
+    let mut orders: Versions<Vec<ChildKey>> = Default::default();
+    for (version, children) in [base, mine, theirs].into_iter().enumerate() {
+        for (key, child) in children {
+            all.entry(key.clone()).or_default()[version] = Some(child);
+            orders[version].push(key);
         }
     }
-    let is_common = |key: &&(String, usize)| all[*key].iter().all(Option::is_some);
+    let is_common = |key: &&ChildKey| all[*key].iter().all(Option::is_some);
     let common = orders.each_ref().map(|order| Vec::from_iter(order.iter().filter(is_common)));
     let side = changed_side(common, PartialEq::eq).unwrap_or_else(on_conflict);
     let leading = side.pick(1, 2);
@@ -194,23 +221,9 @@ impl ElementMerger {
             let side = changed_side(values, PartialEq::eq).unwrap_or_else(|| self.conflict());
             attributes.extend(side.pick(values[1], values[2]).map(|value| (name.clone(), value.to_owned())));
         }
-        let mut children = matched_children(versions, &mut || self.conflict());
-        self.keep_one_replacement(&mut children);
+        let children = matched_children(versions, &mut || self.conflict());
         let children = children.into_iter().filter_map(|child| self.element(child)).collect();
         Some(NewElement { name: own.name.clone(), attributes, children })
-    }
-
-    /// An address is its own name. If both sides have changed it, the service must not end up with two.
-    fn keep_one_replacement(&mut self, children: &mut Vec<ElementVersions<'_>>) {
-        let kinds_only_in = |version: usize| -> BTreeSet<String> {
-            let single = children.iter().filter(|child| child.iter().flatten().count() == 1);
-            single.filter_map(|child| Some(child[version]?.name.clone())).collect()
-        };
-        for kind in &(&kinds_only_in(0) & &kinds_only_in(1)) & &kinds_only_in(2) {
-            let loser = self.conflict().pick(2, 1);
-            children
-                .retain(|child| child.iter().flatten().count() > 1 || child[loser].is_none_or(|it| it.name != kind));
-        }
     }
 }
 
@@ -351,6 +364,10 @@ mod tests {
         let address = |last: u8| format!("<service name='a'><ip address='{last}'/></service>");
         let addresses = [1, 2, 3].map(address);
         let addresses = addresses.each_ref().map(String::as_str);
+        let moved = [addresses[0], addresses[1], "<service name='a'><ip address='1' sleeptime='5'/></service>"];
+        let domain = |attributes: &str| format!("<failoverdomains><failoverdomain {attributes}/></failoverdomains>");
+        let domains = ["name='a'", "name='a' ordered='1'", "name='b'", "name='b' ordered='1'"].map(domain);
+        let [domains @ .., combined] = domains.each_ref().map(String::as_str);
         let renamed = ["<service name='a'/>", "<service name='a' tags='x'/>", "<service name='b' instance='a'/>"];
         let deleted = ["<service name='a'/>", "", "<service name='a' tags='x'/>"];
         let added = ["", "<service name='a' tags='x'/>", "<service name='a' recovery='disable'/>"];
@@ -367,6 +384,10 @@ mod tests {
             ),
             (addresses, Keep::Both(Side::Mine), addresses[1], "service a!"),
             (addresses, Keep::Both(Side::Theirs), addresses[2], "service a!"),
+            (moved, Keep::Both(Side::Mine), "<service name='a'><ip address='2' sleeptime='5'/></service>", "service a"),
+            (moved, Keep::Only(Side::Theirs), moved[2], "service a"),
+            (domains, Keep::Only(Side::Mine), domains[1], "failover domain a"),
+            (domains, Keep::Both(Side::Mine), combined, "failover domain a"),
             (renamed, Keep::Both(Side::Mine), "<service name='b' instance='a' tags='x'/>", "service a"),
             (deleted, Keep::Both(Side::Mine), "", "service a!"),
             (deleted, Keep::Both(Side::Theirs), deleted[2], "service a!"),
