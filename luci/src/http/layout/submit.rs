@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::response::{IntoResponse, Redirect};
 use backend::app::configuration::conf::ChangeOutcome;
-use backend::app::configuration::forms::EditBase;
+use backend::app::configuration::form_base::EditBase;
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use model::sentence::Text;

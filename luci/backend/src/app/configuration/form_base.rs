@@ -33,6 +33,14 @@ impl fmt::Display for FormBase {
     }
 }
 
+/// The base and the destination of a change submitted from a form.
+#[derive(Debug, Clone, Copy)]
+pub struct EditBase {
+    pub shown: FormBase,
+    /// Add the change to the user's draft, which is created if necessary, instead of applying it.
+    pub to_draft: bool,
+}
+
 /// What the user keeps of an object that somebody else has changed, too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Choice {

@@ -12,21 +12,13 @@ use model::sentence::Text;
 
 use super::conf::{ChangeOutcome, ConfDerivation, CurrentConf, check_message, moved, or_edited};
 use super::conflicts::{ConcurrentChanges, Merge, words};
-use super::drafts::after_step;
-use super::form_base::FormBase;
+use super::drafts::{after_step, outdated_page};
+use super::form_base::{EditBase, FormBase};
 use crate::app::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 use crate::repo::configuration::drafts::StepContent;
 use crate::repo::configuration::versions::StoredConf;
 use crate::watcher::StreamState;
-
-/// The base and the destination of a change submitted from a form.
-#[derive(Debug, Clone, Copy)]
-pub struct EditBase {
-    pub shown: FormBase,
-    /// Add the change to the user's draft, which is created if necessary, instead of applying it.
-    pub to_draft: bool,
-}
 
 struct FormChange<'a> {
     base: EditBase,
@@ -40,10 +32,6 @@ struct FormChange<'a> {
 pub fn adds_double_runs(before: &str, after: &str) -> bool {
     after.contains(REQUIRE_FENCING)
         && !without_fencing::review_new_risks(&conf::load(before), &conf::load(after)).is_empty()
-}
-
-pub(super) fn outdated_page() -> AppError {
-    AppError::Conflict("your draft has changed since you opened this page; reload the page and try again".into())
 }
 
 impl App {

@@ -14,7 +14,6 @@ use model::sentence::Text;
 use super::conf::{ChangeOutcome, ConfChange, check_message, moved, raise_version, refused, shorten_message};
 use super::conflicts::{ConcurrentChanges, Merge, Resolution, words};
 use super::form_base::{Choices, FormBase};
-use super::forms::outdated_page;
 use super::secrets::in_edits;
 use crate::app::{App, AppError, Principal, errors_of};
 use crate::repo::clusters::Cluster;
@@ -101,6 +100,10 @@ pub(super) fn new_errors(before: &LoadedConf, after: &LoadedConf) -> Vec<Finding
     let mut findings = after.findings.clone();
     conf::drop_known_errors(&before.findings, &mut findings);
     errors_of(&findings).cloned().collect()
+}
+
+pub(super) fn outdated_page() -> AppError {
+    AppError::Conflict("your draft has changed since you opened this page; reload the page and try again".into())
 }
 
 impl App {

@@ -6,10 +6,9 @@ use model::conf::types::Conf;
 use model::sentence;
 use model::sentence::Text;
 
-use super::{Merge, with_text};
+use super::{Merge, outdated_page, with_text};
 use crate::app::configuration::conf::{ChangeOutcome, moved};
-use crate::app::configuration::form_base::FormBase;
-use crate::app::configuration::forms::{EditBase, outdated_page};
+use crate::app::configuration::form_base::{EditBase, FormBase};
 use crate::app::{App, AppError, Principal};
 use crate::repo::clusters::Cluster;
 use crate::repo::configuration::drafts::StepContent;

@@ -18,7 +18,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::app::configuration::conf::{ChangeOutcome, refused};
-use crate::app::configuration::forms::EditBase;
+use crate::app::configuration::form_base::EditBase;
 use crate::app::tasks::inputs::outline;
 use crate::app::tasks::lifecycle::Start;
 use crate::app::{App, AppError, Principal, errors_of};
