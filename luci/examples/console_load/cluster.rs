@@ -241,7 +241,6 @@ fn report(conf: &ConfDocument, cluster: &str) -> NodeReport {
         secrets_missing: Vec::new(),
         operation: None,
         watches: Vec::new(),
-        interruption: None,
         fence_key: None,
         distribution: Default::default(),
         other_cluster: None,
