@@ -166,7 +166,9 @@ mod tests {
         assert_eq!(of_guests.last(), Some(&model::conf::cluster::without_fencing::set_token(15_000)));
 
         let own = Document::parse(&set_up("a,b", &[]).print().replace("3000", "8000")).0;
-        assert!(fencing_edits(&parse("c nodes=a,b fencing=none").unwrap(), &own, None).is_empty());
+        let remembered =
+            model::conf::Edit::SetFenceDaemon { attributes: [("no_fencing".into(), Some("1".into()))].into() };
+        assert_eq!(fencing_edits(&parse("c nodes=a,b fencing=none").unwrap(), &own, None), [remembered]);
     }
 
     #[test]

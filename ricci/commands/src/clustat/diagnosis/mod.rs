@@ -120,6 +120,7 @@ pub(super) async fn examine(places: &NodePaths) -> (NodeFacts, Option<Conf>) {
         refusal: node::start_refusal::read(&places.socket),
         ..NodeFacts::default()
     };
+    facts.silent_devices = facts.own_silent_devices();
     let name = facts.name();
     if let Some((conf, node)) =
         files.conf.as_ref().and_then(|conf| Some((conf, conf.node(&name)?))).filter(|_| places.systemd)

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use model::ids::{ConfVersion, NodeId, NodeName, ServiceName};
 use model::placement::why::Explanation;
-use model::status::{Alarm, ClusterStatus, Phase};
+use model::status::{Alarm, ClusterStatus, FenceState, Phase};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -112,6 +112,8 @@ pub struct NodeFacts {
     pub address_removers: Vec<AddressRemover>,
     /// What the node would need for its next boot, to take over a service, or to fence.
     pub lacks: Vec<ProgramProblem>,
+    /// The part of `status` that this node has found itself.
+    pub silent_devices: Vec<SilentDevice>,
     /// The members that answer small echo requests, but none that fill the MTU.
     pub lose_large_packets: Vec<NodeName>,
     /// What corosync-qdevice has last logged, if the quorum device does not vote.
@@ -204,6 +206,13 @@ impl NodeFacts {
         let own = self.own();
         let node = own.filter(|own| own.local).or_else(|| self.addresses.iter().find(|node| node.local)).or(own);
         node.map_or_else(|| NodeName(self.hostname.clone()), |node| node.node.clone())
+    }
+
+    /// The value for `silent_devices`.
+    pub fn own_silent_devices(&self) -> Vec<SilentDevice> {
+        let methods = self.status.iter().flat_map(|status| &status.evidence).flat_map(|evidence| &evidence.fencing);
+        let own = methods.filter(|method| method.state == FenceState::Silent && method.by == Some(self.name()));
+        own.map(|method| SilentDevice { node: method.node.clone(), device: method.devices.clone() }).collect()
     }
 
     /// Whether corosync and rgmanager both respond.
@@ -428,6 +437,13 @@ pub enum ProgramFault {
     /// From a later release.
     #[serde(other)]
     Unknown,
+}
+
+/// A fence device of another node whose last status query failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SilentDevice {
+    pub node: NodeName,
+    pub device: String,
 }
 
 /// The running corosync.
