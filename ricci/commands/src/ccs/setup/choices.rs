@@ -167,7 +167,7 @@ mod tests {
 
         let own = Document::parse(&set_up("a,b", &[]).print().replace("3000", "8000")).0;
         let remembered =
-            model::conf::Edit::SetFenceDaemon { attributes: [("no_fencing".into(), Some("1".into()))].into() };
+            model::conf::Edit::SetFenceDaemon { attributes: [("no_fencing".to_owned(), Some("1".to_owned()))].into() };
         assert_eq!(fencing_edits(&parse("c nodes=a,b fencing=none").unwrap(), &own, None), [remembered]);
     }
 
