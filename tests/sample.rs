@@ -1,4 +1,4 @@
-//! For tests that enumerate many similar cases. `cargo xtask test` sets `SAMPLE=1`; all other commands take every case.
+//! For tests that enumerate many similar cases. `cargo xtask test` and the merge gate set `SAMPLE=1`.
 
 /// A prime, so that the sample does not follow a short pattern in the cases.
 const EVERY: usize = 5;

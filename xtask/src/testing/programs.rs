@@ -162,18 +162,30 @@ impl Program {
         ensure!(listed, "cannot list the tests of {}", self.path.display());
         Ok(names)
     }
+}
 
+/// A program with the arguments that select its tests.
+pub(crate) struct SelectedProgram<'a> {
+    pub(crate) program: &'a Program,
+    pub(crate) arguments: Vec<&'static str>,
+    /// See `tests/sample.rs`.
+    pub(crate) takes_sample: bool,
+    /// The quick tests wait for about half of their time.
+    pub(crate) doubles_threads: bool,
+}
+
+impl SelectedProgram<'_> {
     /// What it prints is shown when it has ended.
-    fn run(&self, arguments: &[&str], takes_sample: bool, scratch: Option<&Scratch>) -> Result<Counts> {
+    fn run(&self, scratch: Option<&Scratch>) -> Result<Counts> {
+        let Self { program, ref arguments, takes_sample, doubles_threads } = *self;
         let began = Instant::now();
-        let mut command = self.command();
+        let mut command = program.command();
         if image::obstacle().is_some() {
-            command = self.in_folder(&run::root().join(".cargo/runner"));
-            command.arg(&self.path);
+            command = program.in_folder(&run::root().join(".cargo/runner"));
+            command.arg(&program.path);
         }
         command.env("SAMPLE", if takes_sample { "1" } else { "0" });
-        if takes_sample && std::env::var_os("RUST_TEST_THREADS").is_none() {
-            // The quick tests wait for about half of their time.
+        if doubles_threads && std::env::var_os("RUST_TEST_THREADS").is_none() {
             command.env("RUST_TEST_THREADS", (2 * std::thread::available_parallelism()?.get()).to_string());
         }
         let limit = if arguments.contains(&"--include-ignored") { LIMIT * 6 } else { LIMIT };
@@ -185,25 +197,17 @@ impl Program {
             // The programs that tests start also print errors.
             counts.messages.retain(|line| line.starts_with(LEFT_OUT));
         }
-        println!("== {} {}: {:.0} s\n{printed}", self.package(), self.name, began.elapsed().as_secs_f64());
-        counts.note_bad_end(&format!("{} {}", self.package(), self.name), succeeded);
+        println!("== {} {}: {:.0} s\n{printed}", program.package(), program.name, began.elapsed().as_secs_f64());
+        counts.note_bad_end(&format!("{} {}", program.package(), program.name), succeeded);
         Ok(counts)
     }
-}
-
-/// A program with the arguments that select its tests.
-pub(crate) struct SelectedProgram<'a> {
-    pub(crate) program: &'a Program,
-    pub(crate) arguments: Vec<&'static str>,
-    /// See `tests/sample.rs`.
-    pub(crate) takes_sample: bool,
 }
 
 /// Runs the lanes side by side, and the programs of a lane one after another.
 pub(crate) fn run_lanes(lanes: &[Vec<SelectedProgram<'_>>], scratch: Option<&Scratch>) -> Result<Counts> {
     std::thread::scope(|scope| {
         let work = |lane: &Vec<SelectedProgram<'_>>| -> Result<Counts> {
-            lane.iter().map(|one| one.program.run(&one.arguments, one.takes_sample, scratch)).sum()
+            lane.iter().map(|one| one.run(scratch)).sum()
         };
         let lanes: Vec<_> = lanes.iter().map(|lane| scope.spawn(move || work(lane))).collect();
         lanes.into_iter().map(run::join).sum()

@@ -79,13 +79,28 @@ const IN_CHROMIUM: &[&str] = &[
     "states::pages",
 ];
 
+/// They repeat a story of the console in further languages and themes, and are not part of the sample.
+const REPETITIONS: &[&str] = &["with_script_in_simplified_chinese", "without_script_in_english"];
+
 impl Selection {
     pub(crate) fn has_quick(&self) -> bool {
         !self.list && (self.slow.is_none() || self.with_quick) && self.capability.is_none() && self.matching.is_none()
     }
 
-    pub(crate) fn takes_sample(&self) -> bool {
+    /// All cases take too long for the merge gate, except in the optimised simulator.
+    pub(crate) fn takes_sample(&self, program: &Program) -> bool {
+        let is_optimised = program.package() == SIMULATOR && self.has(Area::Simulation);
+        !self.all && !is_optimised && self.slow.flatten().is_none()
+    }
+
+    /// Whether no simulation uses the processors while tests wait.
+    pub(crate) fn leaves_idle_time(&self) -> bool {
         self.slow.is_none() && !self.all
+    }
+
+    /// Always the same seeds, so that a merge does not depend on luck. The long run takes new ones.
+    pub(crate) fn seeds(&self) -> &'static str {
+        if self.slow == Some(None) { "2000" } else { "5000" }
     }
 
     pub(crate) fn has_checks(&self) -> bool {
@@ -142,14 +157,19 @@ impl Selection {
             // The others are too slow without the optimised build.
             (SIMULATOR, "simulated") => self.has_quick().then(|| vec!["scenarios::"]),
             ("luci", "it") => match (self.has_quick(), self.has(Area::Console)) {
-                (true, true) => Some(Vec::new()),
-                (true, false) => Some(IN_CHROMIUM.iter().flat_map(|name| ["--skip", name]).collect()),
+                (true, true) => Some(skip(REPETITIONS)),
+                (true, false) => Some(skip(IN_CHROMIUM)),
+                (false, true) if self.takes_sample(program) => Some([IN_CHROMIUM, &skip(REPETITIONS)].concat()),
                 (false, true) => Some(IN_CHROMIUM.to_vec()),
                 (false, false) => None,
             },
             _ => self.has_quick().then(Vec::new),
         }
     }
+}
+
+fn skip(names: &[&'static str]) -> Vec<&'static str> {
+    names.iter().flat_map(|name| ["--skip", name]).collect()
 }
 
 #[cfg(test)]
@@ -168,11 +188,15 @@ mod tests {
             (gate.compiler(), gate.has(Area::Simulation), gate.works_without_hosts()),
             (Compiler::Clippy, true, false)
         );
-        assert!(quick.takes_sample() && !gate.takes_sample());
-        for (package, name) in [("luci", "it"), ("sim", "simulated"), ("sim", "sim"), ("ricci", "cli")] {
-            let program = Program { name: name.into(), path: name.into(), folder: package.into() };
-            assert_eq!(gate.filter(&program), Some(Vec::new()), "{package} {name}");
+        let program = |package: &str, name: &str| Program { name: name.into(), path: name.into(), folder: package.into() };
+        for (package, name, takes_sample) in [("sim", "simulated", false), ("sim", "sim", false), ("ricci", "cli", true)] {
+            let program = program(package, name);
+            assert_eq!((gate.filter(&program), gate.takes_sample(&program)), (Some(Vec::new()), takes_sample));
+            assert!(quick.takes_sample(&program));
         }
+        let (luci, console) = (program("luci", "it"), Selection { slow: Some(Some(Area::Console)), ..quick });
+        assert_eq!((gate.filter(&luci), gate.takes_sample(&luci)), (Some(skip(REPETITIONS)), true));
+        assert_eq!((console.filter(&luci), console.takes_sample(&luci)), (Some(IN_CHROMIUM.to_vec()), false));
     }
 
     #[test]

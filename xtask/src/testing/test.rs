@@ -18,9 +18,6 @@ use crate::testing::tally::{Counts, LEFT_OUT};
 use crate::testing::{axe, load};
 use crate::{libraries, packages, run};
 
-/// Always the same seeds of the simulator, so that a merge does not depend on luck. The long run takes new ones.
-const SEEDS: &str = "5000";
-
 /// Its tests mostly wait, for timeouts and programs. They run beside those that compute.
 const WAITING: &str = "ricci";
 
@@ -40,7 +37,7 @@ pub(crate) fn everything(suite: Suite, profile: Profile, selection: &Selection) 
     let mut counts = Counts::default();
     let TestArtifacts { built, archives, image } = std::thread::scope(|scope| -> Result<_> {
         let simulates = selection.has(Area::Simulation);
-        let simulator = simulates.then(|| in_idle_time(scope, simulate));
+        let simulator = simulates.then(|| in_idle_time(scope, || simulate(selection.seeds())));
         let prepared = prepare(wanted, has_hosts.then_some((suite, profile)), selection.targets(has_hosts))?;
         let checks = selection.has_checks().then(|| in_idle_time(scope, run_checks));
         if selection.has_checks() {
@@ -130,10 +127,12 @@ fn in_idle_time<'scope>(
 
 fn selected<'a>(programs: &'a [Program], selection: &Selection, of: impl Fn(&str) -> bool) -> Vec<SelectedProgram<'a>> {
     let programs = programs.iter().filter(|program| of(program.package()));
-    let takes_sample = selection.takes_sample();
-    programs
-        .filter_map(|program| Some(SelectedProgram { program, arguments: selection.filter(program)?, takes_sample }))
-        .collect()
+    let select = |program| {
+        let arguments = selection.filter(program)?;
+        let takes_sample = selection.takes_sample(program);
+        Some(SelectedProgram { program, arguments, takes_sample, doubles_threads: selection.leaves_idle_time() })
+    };
+    programs.filter_map(select).collect()
 }
 
 fn run_without_hosts(programs: &[Program], selection: &Selection, scratch: Option<&Scratch>) -> Result<Counts> {
@@ -148,10 +147,10 @@ fn run_without_hosts(programs: &[Program], selection: &Selection, scratch: Optio
 }
 
 /// Builds the simulator and runs the seeds.
-fn simulate() -> Result<Counts> {
+fn simulate(seeds: &str) -> Result<Counts> {
     programs::build_simulator()?;
     let mut counts = Counts::default();
-    counts.step("simulation", run::command(programs::simulator().args(["--seeds", SEEDS])));
+    counts.step("simulation", run::command(programs::simulator().args(["--seeds", seeds])));
     Ok(counts)
 }
 

@@ -10,6 +10,7 @@ use std::sync::Mutex;
 use crate::fake::Fake;
 use crate::health::{checks, survival};
 use crate::history::logs;
+use crate::sample::sample;
 use crate::support::console::{self, TestApp};
 use crate::support::scene;
 use crate::support::window::{Viewport, Window, said};
@@ -359,9 +360,12 @@ async fn every_page_is_complete(rounds: &[Round]) {
     let task = stage(&luci, &fake).await;
     let base = scene::serve(&luci).await;
     let pages = pages(&task);
+    // In a sample, each round has other pages.
+    let part = |turn| Vec::from_iter(sample(pages.iter().cycle().skip(turn).take(pages.len()).cloned()));
+    let parts = Vec::from_iter((0..AT_ONCE).map(part));
     let mut complaints = Vec::new();
     for rounds in rounds.chunks(AT_ONCE) {
-        let rounds = rounds.iter().map(|round| run_round(&base, round, &pages));
+        let rounds = rounds.iter().zip(&parts).map(|(round, pages)| run_round(&base, round, pages));
         complaints.extend(futures_util::future::join_all(rounds).await.into_iter().flatten());
     }
     let told: BTreeSet<String> = complaints.into_iter().flat_map(|complaints| complaints.0).collect();

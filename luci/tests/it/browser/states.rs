@@ -11,6 +11,7 @@ use crate::browser::pages::{file_name, furnish, pages};
 use crate::fake::{Fake, PASSWORD};
 use crate::health::problems;
 use crate::overview::sizes;
+use crate::sample::sample;
 use crate::support::console::TestApp;
 use crate::support::scene;
 use crate::support::window::{Viewport, Window, save_page};
@@ -43,7 +44,7 @@ async fn walk(luci: &TestApp, state: &str, pages: &[String]) {
     scene::log_in(&window, &base).await;
     let mut found = Vec::new();
     let main = present.iter().filter(|page| MAIN.contains(page)).map(|page| (*page, Language::Simplified));
-    for (page, language) in main.chain(present.iter().map(|page| (*page, Language::English))) {
+    for (page, language) in main.chain(sample(&present).map(|page| (*page, Language::English))) {
         window.accept_language(language.tag()).await;
         window.visit(&format!("{base}{page}")).await;
         for width in [1440, 390] {

@@ -45,8 +45,14 @@ fn state(sim: &Sim, on: NodeId) -> &ReplicatedState {
     sim.daemon(on).and_then(|daemon| daemon.engine.replicated()).expect("the member holds the state")
 }
 
+/// A service whose owner is lost waits for its recovery, although its record changes only after the fencing.
 fn places(state: &ReplicatedState) -> ServicePositions {
-    state.services.iter().map(|(name, record)| (name.clone(), (record.state, record.owner))).collect()
+    let places = state.services.iter().map(|(name, record)| {
+        let is_lost = record.owner.is_some_and(|owner| state.lost.contains_key(&owner));
+        let waits = is_lost && record.state != ServiceState::Failed;
+        (name.clone(), if waits { (ServiceState::Recoverable, None) } else { (record.state, record.owner) })
+    });
+    places.collect()
 }
 
 fn members(sim: &Sim) -> Vec<NodeId> {
