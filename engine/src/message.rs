@@ -210,6 +210,9 @@ pub struct Hello {
     /// Only without `state`: the sender has discarded it, because the other side of a split continues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejoin: Option<Rejoin>,
+    /// The sender is the voter, according to the cluster.conf with which it has started.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_voter: bool,
 }
 
 /// One side of a split, and what it has done about the other nodes.

@@ -95,7 +95,7 @@ async fn find_deletion(app: &App, conf: &Conf, own: &Node, status: Option<&Clust
     let key = places(app).corosync_key().await?;
     let is_online = |node: &Node| status.and_then(|status| status.node(&node.name)).is_some_and(|it| it.online);
     let mut answers = FuturesUnordered::new();
-    for node in conf.nodes.iter().filter(|node| node.id != own.id && !is_online(node)) {
+    for node in conf.machines().filter(|node| node.id != own.id && !is_online(node)) {
         answers.push(query(app, &key, &node.name));
     }
     while let Some(answer) = answers.next().await {
@@ -114,8 +114,12 @@ fn is_deleted(conf: &Conf, own: &Node, list: &NodeList) -> bool {
 
 /// Whether the list has this machine under a new name. It then only lacks the new version.
 async fn has_other_name(app: &App, conf: &Conf, own: &Node, list: &NodeList) -> bool {
-    let new = list.nodes.iter().filter(|name| conf.node(name).is_none());
-    let renamed = Conf { nodes: new.map(|name| Node { name: name.clone(), ..own.clone() }).collect(), ..conf.clone() };
+    let new = list.nodes.iter().filter(|name| conf.machine(name).is_none());
+    let renamed = Conf {
+        nodes: new.map(|name| Node { name: name.clone(), ..own.clone() }).collect(),
+        voter: None,
+        ..conf.clone()
+    };
     let corosync_dir = app.options.corosync_dir.clone();
     off_loop(move || {
         let mut addresses = Addresses::read(&corosync_dir);

@@ -97,6 +97,9 @@ impl Engine {
             self.publish(now, out, Subject::Cluster, FactKind::DecisionIgnored, text);
             if decide.view == self.view_tag && decide.branch != joined_branch(&self.joined) {
                 // A member with another history is in this membership: find out which history continues.
+                if self.is_voter {
+                    return self.doubt_branch(now, decide.branch, out);
+                }
                 self.send_hello(now, out);
             }
             return;

@@ -75,6 +75,8 @@ pub struct Engine {
     pub(crate) law: LawCheck,
     pub(crate) stage: DaemonPhase,
     pub(crate) me: NodeId,
+    pub(crate) is_voter: bool,
+    drop_outs: membership::voter::DropOuts,
     incarnation: Incarnation,
     boot: BootId,
     /// The configuration on this node's disk. The active one is in the state.
@@ -157,6 +159,8 @@ impl Engine {
             law,
             stage: DaemonPhase::New,
             me: NodeId(0),
+            is_voter: false,
+            drop_outs: membership::voter::DropOuts::default(),
             incarnation: Incarnation(0),
             boot: BootId::default(),
             disk: None,
@@ -405,9 +409,15 @@ impl Engine {
         };
         self.disk_digest = Some(conf.digest.clone());
         self.disk = Some(conf);
-        self.stage = DaemonPhase::Probing;
         self.dirty = true;
-        self.runner.probe(&compiled, started, &mut out.actions);
+        self.is_voter = compiled.is_voter(self.me);
+        if self.is_voter {
+            self.stage = DaemonPhase::InGroup;
+            out.actions.push(Action::JoinGroup);
+        } else {
+            self.stage = DaemonPhase::Probing;
+            self.runner.probe(&compiled, started, &mut out.actions);
+        }
         self.disk_conf = Some(Arc::new(compiled));
     }
 
@@ -434,6 +444,7 @@ impl Engine {
         self.view_at = now;
         self.dirty = true;
         self.note_departures(now, left);
+        self.note_drop_out(now, left);
         self.findings_sent.clear();
         self.joining.forget_hellos();
         self.forget_pending_decisions();
@@ -593,7 +604,7 @@ impl Engine {
                 }
             }),
             Message::Database { at, incarnation, database, news } => self.fold(out, |state, conf, folded| {
-                if state.members.get(&from).is_some_and(|member| member.incarnation == incarnation) {
+                if state.is_current_holder(from, incarnation) {
                     state.fold_database_news(at, conf, from, (&database, *news), folded);
                 }
             }),
@@ -693,7 +704,11 @@ impl Engine {
     }
 
     fn react(&mut self, now: Time, out: &mut EngineOutput) {
-        self.joining.histories_open &= !self.view.iter().all(|member| self.joining.hellos.contains_key(&member.node));
+        let is_heard = |node: NodeId| self.joining.hellos.contains_key(&node) || self.is_known_voter(node);
+        self.joining.histories_open = self.joining.histories_open && !self.view.iter().all(|it| is_heard(it.node));
+        if self.is_voter {
+            return self.react_as_voter(now, out);
+        }
         self.end_being_alone(now, false, out);
         self.tell_quorum(now, out);
         if self.joined.as_ref().is_some_and(|joined| !joined.state.members.contains_key(&self.me)) {

@@ -29,7 +29,9 @@ impl Engine {
         let here = self.quorum_here();
         let id = request.id.clone();
         let no = |code, text| Action::Answer { id: id.clone(), answer: refused(code, text) };
-        if self.joined.is_none() {
+        if let Some(text) = self.refusal_of_voter() {
+            out.actions.push(no(ResultCode::InvalidOperation, text));
+        } else if self.joined.is_none() {
             out.actions.push(no(
                 ResultCode::TryAgain,
                 sentence!("this node has not joined the cluster yet; try again, or use another node"),
@@ -66,6 +68,9 @@ impl Engine {
         out: &mut EngineOutput,
     ) {
         let answer = |result| Action::AnswerConf { offer, result };
+        if let Some(text) = self.refusal_of_voter() {
+            return out.actions.push(answer(refused_conf("on-voter", text.text())));
+        }
         let Some(joined) = &self.joined else {
             out.actions.push(answer(refused_conf("not-joined", "this node has not joined the cluster yet".into())));
             return;
@@ -264,6 +269,7 @@ pub(crate) fn refused_conf(rule: &str, text: String) -> PutConfResult {
     let place = ConfLocation { line: 1, column: 1, path: "/cluster".into() };
     let hint = match rule {
         "not-joined" => "wait until clustat shows rgmanager on this node, or use another node",
+        "on-voter" => "repeat the change on a node",
         "no-quorum" => "start more nodes, then try again; clustat shows which nodes are offline",
         _ => "check the active configuration and try again",
     };

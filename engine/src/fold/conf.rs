@@ -116,6 +116,7 @@ impl ReplicatedState {
         for member in self.members.values_mut() {
             member.conf_version = self.conf.version;
         }
+        self.voter.take_if(|voter| !conf.is_voter(voter.id));
         self.watchdogs.retain(|id, _| watchdog_method(conf, *id).is_some());
         self.forget_changed_methods(before, conf);
         self.forget_unused_addresses(conf);

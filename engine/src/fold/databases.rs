@@ -122,7 +122,7 @@ impl ReplicatedState {
         for name in conf.services_with_database() {
             for _ in 0..CONSEQUENCES_MAX {
                 let Some((at, consequence)) = self.database(conf, name).and_then(Consequence::next) else { break };
-                let members: BTreeSet<NodeId> = self.members.keys().copied().collect();
+                let members: BTreeSet<NodeId> = self.holders().collect();
                 self.step(at, conf, name, folded, |record, step| {
                     if let (Consequence::Crash(failure), Some(owner)) = (&consequence, record.owner) {
                         record.round.check_failed = record.state == ServiceState::Started;
@@ -278,7 +278,7 @@ impl ReplicatedState {
             .collect();
         let survivor = view.survivor();
         let first_source = view.source_without_absent_nodes();
-        let lacks_votes = !could_have_quorum(conf, |node| self.members.contains_key(&node));
+        let lacks_votes = !could_have_quorum(conf, |node| self.is_held_by(node));
         let fallback = view.fallback_source().filter(|_| view.obstacle().is_some_and(|why| why.has_no_data()));
         let first_data = match command {
             Command::StartEmpty { .. } => Some(FirstData::Empty),
@@ -340,7 +340,7 @@ impl Consequence {
         let replication = view.replication;
         let mut nodes = replication.disks.keys().chain(replication.reports.keys());
         let timeline = replication.timeline_to_keep();
-        let consequence = if nodes.any(|node| !view.state.members.contains_key(node)) {
+        let consequence = if nodes.any(|node| !view.state.is_held_by(*node)) {
             Some(Self::Departure)
         } else if replication.vacancy.as_ref().is_some_and(|vacancy| vacancy.timeline != timeline) {
             Some(Self::Timeline(timeline))

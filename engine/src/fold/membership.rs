@@ -50,6 +50,7 @@ impl ReplicatedState {
             formed_at: at,
             conf: conf_text,
             members: BTreeMap::new(),
+            voter: None,
             lost: BTreeMap::new(),
             services: Services::default(),
             locked: intents.locked,
@@ -78,7 +79,7 @@ impl ReplicatedState {
             }
             state.services.add(&service.name, record);
         }
-        for (&id, hello) in hellos.iter().filter(|(id, _)| conf.node_by_id(**id).is_some()) {
+        for (&id, hello) in hellos.iter().filter(|(id, hello)| conf.node_by_id(**id).is_some() && !hello.is_voter) {
             state.members.insert(id, Member::from_hello(hello, true));
         }
         state.attributes.kept = intents.attributes.clone();
@@ -101,6 +102,9 @@ impl ReplicatedState {
             (FactSeverity::Info, sentence!("Cluster {cluster} formed by {nodes}", cluster = conf.name, nodes))
         };
         folded.fact(at, Subject::Cluster, severity, FactKind::ClusterFormed, text, None);
+        for (&id, hello) in hellos.iter().filter(|(_, hello)| hello.is_voter) {
+            state.admit_voter(conf, id, hello, folded);
+        }
         state.merge_conf_histories(conf, hellos, folded);
         state.await_powered_off(at, conf, &intents.powered_off, folded);
         state
@@ -157,6 +161,7 @@ impl ReplicatedState {
         left: &[NodeId],
         folded: &mut FoldEffects,
     ) {
+        self.note_voter_departure(at, conf, left, folded);
         for &id in left {
             self.forget_preparations(id);
             self.by_hand.retain(|_, by| *by != id);
@@ -281,6 +286,9 @@ impl ReplicatedState {
         hello: &Hello,
         folded: &mut FoldEffects,
     ) -> bool {
+        if hello.is_voter {
+            return self.admit_voter(conf, from, hello, folded);
+        }
         if conf.node_by_id(from).is_none() || self.is_being_taken_out(from) {
             return false;
         }

@@ -20,4 +20,5 @@ mod standby;
 pub(crate) mod step;
 mod targets;
 mod unheard;
+mod voter;
 mod without_fencing;

@@ -210,7 +210,7 @@ impl<'a> Simulation<'a> {
     }
 
     fn lose(&mut self, node: &NodeName) -> Option<Refusal> {
-        let id = self.conf.node(node).map(|node| node.id).filter(|id| self.state.members.contains_key(id));
+        let id = self.conf.machine(node).map(|node| node.id).filter(|id| self.state.is_held_by(*id));
         let Some(id) = id else {
             let text = sentence!("{node} is not a cluster member", node).into();
             return Some(Refusal { code: ResultCode::Failure, text });
@@ -250,6 +250,7 @@ impl<'a> Simulation<'a> {
             intents: None,
             partition: None,
             rejoin: Some(Rejoin::default()),
+            is_voter: false,
         };
         for name in self.conf.services_with_database() {
             let database = own_side.and_then(|side| side.state.database(&side.conf, name));
@@ -595,7 +596,7 @@ impl<'a> Simulation<'a> {
         let conf = Arc::clone(&self.conf);
         let mut reported = false;
         for name in conf.services_with_database() {
-            for node in self.state.members.keys().copied().collect::<Vec<_>>() {
+            for node in self.state.holders().collect::<Vec<_>>() {
                 let Some(view) = self.state.database(&conf, name) else { continue };
                 let returns_diverged = self.returned_diverged.contains(&(name.clone(), node));
                 let Some(news) = view.predicted_news(node, returns_diverged) else { continue };

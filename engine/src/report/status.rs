@@ -50,6 +50,7 @@ impl Engine {
             coordinator: state.and_then(ReplicatedState::coordinator),
             locked: state.is_some_and(|state| state.locked),
             nodes: self.nodes(),
+            voter: conf.and_then(|conf| conf.voter_id()).map(|id| Box::new(self.voter(id))),
             services: match (state, conf) {
                 (Some(state), Some(conf)) => self.services(state, conf),
                 _ => Vec::new(),
@@ -68,6 +69,7 @@ impl Engine {
         }
         match (self.stage, self.replicated().and_then(|state| state.members.get(&self.me))) {
             (DaemonPhase::New | DaemonPhase::Probing, _) => Phase::Probing,
+            _ if self.is_voter && self.joined.is_some() => Phase::Member,
             (_, None) => Phase::Joining,
             (_, Some(member)) if member.clean => Phase::Member,
             (_, Some(_)) => Phase::Cleaning,
@@ -80,7 +82,17 @@ impl Engine {
         let mut all = configured.clone();
         all.extend(self.view.iter().map(|member| member.node));
         all.extend(self.ring.members.iter().copied());
+        all.retain(|id| !self.conf().is_some_and(|conf| conf.is_voter(*id)));
         all.into_iter().map(|id| self.node(id, configured.contains(&id))).collect()
+    }
+
+    fn voter(&self, id: NodeId) -> NodeStatus {
+        let status = self.node(id, true);
+        let Some((state, voter)) = self.replicated().and_then(|state| Some((state, state.voter.as_ref()?))) else {
+            return status;
+        };
+        let boot_id = Some(voter.boot.clone());
+        NodeStatus { member: Membership::Member, boot_id, conf_version: Some(state.conf.version), ..status }
     }
 
     pub(crate) fn node(&self, id: NodeId, configured: bool) -> NodeStatus {

@@ -22,4 +22,5 @@ mod replicas;
 pub(crate) mod replicated;
 pub(crate) mod rivals;
 pub(crate) mod services;
+pub(crate) mod voter;
 pub(crate) mod without_fencing;

@@ -22,6 +22,7 @@ use crate::state::fencing::watchdogs::{WatchdogPromise, watchdog_method};
 use crate::state::power_off::PowerOff;
 use crate::state::removed_resources::Leftovers;
 use crate::state::services::Services;
+use crate::state::voter::Voter;
 use crate::types::{Branch, Claim, ConfText, Doubts, Incarnation, Intent, Intents, Proofs};
 
 /// The shared state.
@@ -40,6 +41,8 @@ pub struct ReplicatedState {
     pub formed_at: Time,
     pub conf: ConfText,
     pub members: BTreeMap<NodeId, Member>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub voter: Option<Voter>,
     /// Lost nodes: services that they may run do not start before they are fenced or confirmed off.
     pub lost: BTreeMap<NodeId, LostNode>,
     pub services: Services,
@@ -133,7 +136,7 @@ pub struct RequestRecord {
 
 /// The name of a node, or its ID if it is not in cluster.conf.
 pub(crate) fn node_name(conf: &Conf, id: NodeId) -> NodeName {
-    conf.node_by_id(id).map_or_else(|| NodeName(format!("node ID {id}")), |node| node.name.clone())
+    conf.machine_by_id(id).map_or_else(|| NodeName(format!("node ID {id}")), |node| node.name.clone())
 }
 
 impl ReplicatedState {
@@ -253,7 +256,11 @@ impl ReplicatedState {
                 hint,
             ));
         }
-        let name = node_name(now, *self.members.keys().find(lacks)?);
+        let voter = self.voter_id().filter(|id| !next.is_voter(*id));
+        let Some(id) = self.members.keys().find(lacks).copied().or(voter) else {
+            return self.blocked_voter_change(next, now);
+        };
+        let name = node_name(now, id);
         let hint = sentence!("stop rgmanager and corosync on {name}, then remove the node", name);
         Some((sentence!("cannot remove {name}: the node is still a cluster member", name), hint))
     }

@@ -556,6 +556,7 @@ mod tests {
             nodes: Vec::new(),
             services: vec![web],
             protocol: None,
+            voter: None,
             waits_for_fencing_of: Vec::new(),
             evidence: None,
         }

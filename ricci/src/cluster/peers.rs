@@ -209,7 +209,7 @@ impl PeerCall {
 pub(crate) async fn configured_nodes(app: &App) -> Option<Vec<NodeName>> {
     let path = app.options.conf.clone();
     let conf = off_loop(move || model::conf::load_view(&conf_file::read(&path).ok()?)).await?;
-    Some(conf.nodes.into_iter().map(|node| node.name).collect())
+    Some(conf.machines().map(|node| node.name.clone()).collect())
 }
 
 pub(crate) fn places(app: &App) -> NodePaths {

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use machine::atomic_files::off_loop;
 use management::wire::api::{ProblemCode, Secret, SecretNames};
 use model::conf::Document;
+use model::conf::cluster::voter::VOTER;
 use model::conf::secrets::sealed::{self, referred};
 use node::secrets::SecretError;
 
@@ -37,6 +38,9 @@ pub(crate) async fn names(app: &App) -> Result<SecretNames, ApiError> {
 /// Secrets that the cluster.conf on disk refers to but this node lacks.
 pub(crate) async fn missing(app: &App) -> Result<Vec<String>, ApiError> {
     let Some((_, text)) = conf::read(app).await? else { return Ok(Vec::new()) };
+    if is_voter(app, &text).await {
+        return Ok(Vec::new());
+    }
     let secrets = app.secrets.clone();
     Ok(off_loop(move || {
         let (document, _) = Document::parse(&text);
@@ -45,6 +49,15 @@ pub(crate) async fn missing(app: &App) -> Result<Vec<String>, ApiError> {
         names.into_iter().collect()
     })
     .await)
+}
+
+/// The voter fences nobody and runs nothing, so it needs no secrets.
+async fn is_voter(app: &App, text: &str) -> bool {
+    // Parsing takes time, and most clusters have none.
+    let Some(text) = text.contains(VOTER).then(|| text.to_owned()) else { return false };
+    let corosync_dir = app.options.corosync_dir.clone();
+    let is_voter = move |conf| node::corosync::conf::is_voter(&conf, &corosync_dir);
+    off_loop(move || model::conf::load_view(&text).is_some_and(is_voter)).await
 }
 
 pub(crate) async fn read(app: &App, who: &str, name: &str) -> Result<Secret, ApiError> {
@@ -56,6 +69,9 @@ pub(crate) async fn read(app: &App, who: &str, name: &str) -> Result<Secret, Api
 }
 
 pub(crate) async fn put(app: &App, who: &str, name: &str, secret: Secret) -> Result<(), ApiError> {
+    if is_voter(app, &conf::read(app).await?.map(|(_, text)| text).unwrap_or_default()).await {
+        return Err(ApiError::refused("this machine is the voter, which stores no passwords".to_owned()));
+    }
     let _one_at_a_time = app.changing_files.lock().await;
     let secrets = app.secrets.clone();
     let wanted = name.to_owned();

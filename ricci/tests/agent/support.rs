@@ -400,6 +400,7 @@ pub fn empty_status() -> model::status::ClusterStatus {
         nodes: Vec::new(),
         services: Vec::new(),
         protocol: None,
+        voter: None,
         waits_for_fencing_of: Vec::new(),
         evidence: None,
     }

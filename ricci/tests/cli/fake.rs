@@ -289,6 +289,7 @@ pub(crate) fn cluster(nodes: Vec<NodeStatus>, services: Vec<ServiceStatus>) -> C
         nodes,
         services,
         protocol: None,
+        voter: None,
         waits_for_fencing_of: Vec::new(),
         evidence: None,
     }

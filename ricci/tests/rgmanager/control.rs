@@ -92,6 +92,7 @@ fn status() -> ClusterStatus {
         nodes: Vec::new(),
         services: Vec::new(),
         protocol: None,
+        voter: None,
         waits_for_fencing_of: Vec::new(),
         evidence: None,
     }

@@ -37,6 +37,8 @@ pub enum Feature {
     ServiceOverlap,
     /// The members record the earlier versions of cluster.conf, and what absent nodes may start from theirs.
     ConfHistory,
+    /// `role="voter"` of a `<clusternode>`.
+    Voter,
 }
 
 impl Feature {
@@ -51,7 +53,8 @@ impl Feature {
             | Self::Lingering
             | Self::PreparedSwitchovers
             | Self::ServiceOverlap
-            | Self::ConfHistory => 13,
+            | Self::ConfHistory
+            | Self::Voter => 13,
         }
     }
 
@@ -92,6 +95,7 @@ const REQUIREMENTS: &[Requirement] = &[
         feature: Feature::ServiceOverlap,
         is_used: |conf| conf.services.iter().any(|service| service.overlap.is_some()),
     },
+    Requirement { attribute: "role", feature: Feature::Voter, is_used: |conf| conf.voter.is_some() },
 ];
 
 /// The first attribute of a configuration that a member with this protocol lacks.

@@ -49,6 +49,8 @@ pub struct Spec {
     pub rules: Option<u64>,
     /// Two nodes have a quorum device instead of `two_node`.
     pub has_device: bool,
+    /// Two nodes have a voter instead, which is the machine `n3`.
+    pub has_voter: bool,
     /// The present names of renamed services, by their first name, which the rest of this model uses.
     pub renames: BTreeMap<String, String>,
     /// The protocol of each node at the first boot; empty: all have this release.
@@ -229,6 +231,7 @@ impl Spec {
             database: None,
             rules: None,
             has_device: false,
+            has_voter: false,
             renames: BTreeMap::new(),
             protocols: Vec::new(),
             shortcut: None,
@@ -240,6 +243,17 @@ impl Spec {
     pub(crate) fn add_quorum_device(&mut self, _: &mut Rng) {
         self.has_device = true;
         self.shrink(2);
+    }
+
+    /// Reduces the cluster to two nodes with a voter.
+    pub(crate) fn add_voter(&mut self, _: &mut Rng) {
+        (self.has_voter, self.has_device) = (true, false);
+        self.shrink(2);
+    }
+
+    /// The number of the nodes and the voter.
+    pub fn machines(&self) -> u32 {
+        self.nodes + u32::from(self.has_voter)
     }
 
     pub(crate) fn shrink(&mut self, nodes: u32) {
@@ -261,7 +275,7 @@ impl Spec {
     /// Makes watchdogs the last or the only fence method. Two nodes then need a quorum device.
     pub(crate) fn add_watchdogs(&mut self, rng: &mut Rng) {
         self.watchdogs = true;
-        self.has_device |= self.nodes == 2;
+        self.has_device |= self.machines() == 2;
         // The steps for beats grow with the square of the number of nodes.
         if self.nodes > 5 && rng.chance(850) {
             self.shrink(4);
@@ -293,7 +307,9 @@ impl Spec {
 
     /// A rolling upgrade is under way.
     pub(crate) fn add_older_members(&mut self, rng: &mut Rng) {
-        self.protocols = (0..self.nodes).map(|_| [PREVIOUS_PROTOCOL, engine::PROTOCOL][rng.index(2)]).collect();
+        // The previous release cannot run a configuration with a voter.
+        let nodes = if self.has_voter { 0 } else { self.nodes };
+        self.protocols = (0..nodes).map(|_| [PREVIOUS_PROTOCOL, engine::PROTOCOL][rng.index(2)]).collect();
     }
 
     /// Adds a service with copies, which most other services need.
@@ -401,7 +417,7 @@ impl Spec {
         let mut devices = String::new();
         if self.has_device {
             text.push_str("<qdevice host=\"arbiter.example.com\" algorithm=\"ffsplit\" tls=\"off\"/>\n");
-        } else if self.nodes == 2 {
+        } else if self.machines() == 2 {
             text.push_str("<cman two_node=\"1\" expected_votes=\"1\"/>\n");
         }
         // Writing to a String cannot fail.
@@ -431,6 +447,9 @@ impl Spec {
                 text.push_str("<method name=\"watchdog\"><device name=\"watchdog\"/></method>");
             }
             text.push_str("</fence></clusternode>\n");
+        }
+        if self.has_voter {
+            let _ = writeln!(text, "<clusternode name=\"n{0}\" nodeid=\"{0}\" role=\"voter\"/>", self.machines());
         }
         if self.watchdogs {
             // Most new versions change the timeout and the lease.

@@ -179,8 +179,8 @@ fn set_up(seed: u64, rows: &[&Row], options: &Options) -> (Sim, Spec) {
     }
     let hides_needs = options.defect == Some(Defect::HiddenNeeds);
     spec.services.iter_mut().for_each(|service| service.needs_store &= !hides_needs);
-    let (params, conf) = (Params::draw(spec.nodes == 2, &mut rng), spec.render(false));
-    let mut sim = Sim::new(params, rng, law::check, spec.nodes, &conf);
+    let (params, conf) = (Params::draw(spec.machines() == 2, &mut rng), spec.render(false));
+    let mut sim = Sim::new(params, rng, law::check, spec.machines(), &conf);
     sim.take_rows(rows);
     sim.databases.habits = Habits::draw(&mut sim.rng, spec.shortcut);
     sim.witness.exists = spec.has_device;

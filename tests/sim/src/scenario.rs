@@ -164,7 +164,7 @@ impl<'a> Stage<'a> {
 
     fn begin(&self) -> Result<Sim> {
         let conf = self.conf()?;
-        let nodes = model::conf::load_view(&conf.text).map_or(0, |conf| conf.nodes.len());
+        let nodes = model::conf::load_view(&conf.text).map_or(0, |conf| conf.machines().count());
         let params = Params::calm(nodes == 2);
         let mut sim = Sim::new(params, Rng::calm(), law::check, u32::try_from(nodes)?, &conf);
         sim.witness.exists = nodes == 2 && self.text.contains("<qdevice") && self.text.contains("<database");

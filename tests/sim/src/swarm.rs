@@ -62,6 +62,7 @@ const fn row(name: &'static str, permille: u64, needs: &'static [&'static str], 
 #[rustfmt::skip]
 pub const FEATURES: &[Row] = &[
     row("quorum-device", 120, &[], Feature(Spec::add_quorum_device, fences_alone)),
+    row("voter", 80, &[], Feature(Spec::add_voter, |sim, node, it| sim.is_voter(node) && matches!(it, Action::SaveIntents(_)))),
     row("databases", 300, &[], Feature(|spec, rng| spec.add_database(rng, spec.shortcut), changes_primary)),
     row("watchdogs", 200, &[], Feature(Spec::add_watchdogs, counts_on_reset)),
     row("guests", 300, &["watchdogs"], Feature(|spec, _| spec.guests = true, waits_for_guest)),

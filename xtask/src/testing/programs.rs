@@ -206,9 +206,8 @@ impl SelectedProgram<'_> {
 /// Runs the lanes side by side, and the programs of a lane one after another.
 pub(crate) fn run_lanes(lanes: &[Vec<SelectedProgram<'_>>], scratch: Option<&Scratch>) -> Result<Counts> {
     std::thread::scope(|scope| {
-        let work = |lane: &Vec<SelectedProgram<'_>>| -> Result<Counts> {
-            lane.iter().map(|one| one.run(scratch)).sum()
-        };
+        let work =
+            |lane: &Vec<SelectedProgram<'_>>| -> Result<Counts> { lane.iter().map(|one| one.run(scratch)).sum() };
         let lanes: Vec<_> = lanes.iter().map(|lane| scope.spawn(move || work(lane))).collect();
         lanes.into_iter().map(run::join).sum()
     })

@@ -188,8 +188,11 @@ mod tests {
             (gate.compiler(), gate.has(Area::Simulation), gate.works_without_hosts()),
             (Compiler::Clippy, true, false)
         );
-        let program = |package: &str, name: &str| Program { name: name.into(), path: name.into(), folder: package.into() };
-        for (package, name, takes_sample) in [("sim", "simulated", false), ("sim", "sim", false), ("ricci", "cli", true)] {
+        let program =
+            |package: &str, name: &str| Program { name: name.into(), path: name.into(), folder: package.into() };
+        for (package, name, takes_sample) in
+            [("sim", "simulated", false), ("sim", "sim", false), ("ricci", "cli", true)]
+        {
             let program = program(package, name);
             assert_eq!((gate.filter(&program), gate.takes_sample(&program)), (Some(Vec::new()), takes_sample));
             assert!(quick.takes_sample(&program));

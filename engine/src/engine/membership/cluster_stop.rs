@@ -6,11 +6,12 @@ use model::rhel6_text::ServiceState;
 use crate::engine::{Engine, EngineOutput};
 use crate::message::Message;
 use crate::state::record::ServiceRecord;
+use crate::state::replicated::ReplicatedState;
 use crate::types::Incarnation;
 
 impl Engine {
     pub(in crate::engine) fn request_cluster_stop(&mut self, now: Time, powers_off: bool, out: &mut EngineOutput) {
-        if self.joined.is_some() {
+        if self.joined.is_some() && !self.is_voter {
             self.leaves_with_all = true;
             out.multicast(Message::StopCluster { at: now, incarnation: self.incarnation, powers_off });
         }
@@ -26,8 +27,11 @@ impl Engine {
         let Some(state) = self.replicated() else { return };
         if state.members.get(&from).is_some_and(|member| member.incarnation == incarnation) {
             self.fold(out, |state, _, folded| state.fold_cluster_stop(at, powers_off, folded));
-            self.leaves_with_all = true;
-            self.departure.leave();
+            // The voter stays, so that a node can start the cluster again.
+            if !self.is_voter {
+                self.leaves_with_all = true;
+                self.departure.leave();
+            }
         }
     }
 
@@ -35,12 +39,21 @@ impl Engine {
     /// quorum may reset itself in the middle of a stop. The timeouts of the agents limit this wait.
     pub(super) fn awaits_other_members(&self) -> bool {
         let Some(state) = self.replicated().filter(|_| self.leaves_with_all) else { return false };
-        let is_leaving = |node: NodeId| state.members.get(&node).is_some_and(|member| member.leaving);
+        // Until then, its own request has not been delivered.
+        !state.is_leaving(self.me) || state.stops_services_to_leave()
+    }
+}
+
+impl ReplicatedState {
+    fn is_leaving(&self, node: NodeId) -> bool {
+        self.members.get(&node).is_some_and(|member| member.leaving)
+    }
+
+    /// Whether a member that leaves still has a service that it will stop.
+    pub(super) fn stops_services_to_leave(&self) -> bool {
         // The other services wait for an operator.
         let will_stop =
             |record: &ServiceRecord| !record.frozen && record.state != ServiceState::Failed && !record.is_stuck();
-        let is_stopping = |record: &ServiceRecord| record.owner.is_some_and(is_leaving) && will_stop(record);
-        // Until then, its own request has not been delivered.
-        !is_leaving(self.me) || state.services.values().any(is_stopping)
+        self.services.values().any(|record| record.owner.is_some_and(|it| self.is_leaving(it)) && will_stop(record))
     }
 }

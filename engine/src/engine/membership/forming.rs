@@ -30,7 +30,7 @@ impl Engine {
         let is_ready = matches!(self.joining.phase, JoinPhase::AwaitingState(_))
             && self.stage == DaemonPhase::InGroup
             && !self.departure.is_leaving();
-        let is_lowest = self.joining.hellos.keys().next() == Some(&self.me);
+        let is_lowest = self.joining.hellos.keys().find(|node| !self.is_known_voter(**node)) == Some(&self.me);
         if !is_ready || !is_lowest || self.knows_of_cluster() || self.awaits_hellos(now) {
             return;
         }
@@ -42,7 +42,7 @@ impl Engine {
     }
 
     fn knows_of_cluster(&self) -> bool {
-        !self.joining.members_with_state.is_empty() || self.has_hello_with_state()
+        self.joining.members_with_state.iter().any(|node| !self.is_known_voter(*node)) || self.has_hello_with_state()
     }
 
     fn has_hello_with_state(&self) -> bool {

@@ -34,6 +34,10 @@ impl Engine {
             return;
         }
         let is_joining = self.joined.is_none();
+        if self.is_voter && !is_joining {
+            // It has no history of its own.
+            return;
+        }
         self.joining.nonce += 1;
         self.joining.attempt.repeat_at = is_joining.then(|| now.plus_ms(HELLO_AGAIN_MS));
         self.joining.own_partition = self.replicated().map(ReplicatedState::partition);
@@ -53,6 +57,7 @@ impl Engine {
             intents: if is_joining { self.intents.clone() } else { None },
             partition: self.joining.own_partition.clone(),
             rejoin: self.joining.attempt.rejoin,
+            is_voter: self.is_voter,
         })));
     }
 
@@ -122,7 +127,9 @@ impl Engine {
         let is_first_hello = self.joining.hellos.insert(from, hello.clone()).is_none();
         let Hello { nonce, protocol, .. } = hello;
         if let Some(their_history) = &hello.state {
-            if from != self.me {
+            if self.is_voter {
+                self.doubt_branch(now, their_history.branch, out);
+            } else if from != self.me {
                 self.compare_histories(now, (from, their_history), hello.partition.as_ref(), out);
             }
         } else if self.replicated().is_some_and(|state| may_admit_unsupported(state, &hello)) {
@@ -209,6 +216,9 @@ impl Engine {
 
     /// Discards the state, stops the services that are not kept, and joins again like a new node. `why` is logged.
     pub(crate) fn discard_state(&mut self, now: Time, why: Sentence, keep: ServicesToKeep, out: &mut EngineOutput) {
+        if self.is_voter {
+            return self.follow_anew(now, out);
+        }
         self.joining.phase = JoinPhase::Greeting;
         self.quorate.ring_before = 0;
         self.quorate.last_ring = 0;

@@ -10,4 +10,5 @@ mod quorum;
 mod releases;
 pub(super) mod ring;
 mod snapshots;
+pub(crate) mod voter;
 mod votes;

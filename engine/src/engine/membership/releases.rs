@@ -97,6 +97,8 @@ impl Engine {
         out: &mut EngineOutput,
     ) {
         match refusal {
+            // It saves a version when that is active, so it can neither delay nor reject one.
+            _ if self.is_voter => {}
             Some((cause, remedy)) => {
                 let failed = Some(format!("{cause}; {remedy}"));
                 out.multicast(Message::ConfStored { version: conf.version, digest: conf.digest, failed });

@@ -40,7 +40,7 @@ impl Engine {
 
     /// Takes the snapshot as this node's state, and applies the messages that were delivered since its hello.
     pub(super) fn install_snapshot(&mut self, now: Time, state: ReplicatedState, out: &mut EngineOutput) {
-        let Some(conf) = self.parse_conf(&state.conf).filter(|_| state.members.contains_key(&self.me)) else { return };
+        let Some(conf) = self.parse_conf(&state.conf).filter(|_| state.is_held_by(self.me)) else { return };
         if !self.can_follow(&state, &conf) {
             return self.step_aside(now, out);
         }

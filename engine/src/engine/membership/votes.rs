@@ -80,7 +80,7 @@ impl Engine {
         );
         let active = self.conf()?;
         let offline =
-            active.nodes.iter().filter(|node| !online.contains(&node.id) && next.node_by_id(node.id).is_some());
+            active.machines().filter(|node| !online.contains(&node.id) && next.machine_by_id(node.id).is_some());
         let offline: Vec<&str> = offline.map(|node| node.name.as_str()).collect();
         let hint = if !offline.is_empty() {
             sentence!("start {nodes} first", nodes = offline.join(", "))
@@ -105,5 +105,5 @@ fn interrupts_vote(active: &Conf, next: &Conf) -> bool {
 }
 
 fn votes_of(conf: &Conf, nodes: &[NodeId]) -> u32 {
-    nodes.iter().filter_map(|id| conf.node_by_id(*id)).map(|node| node.votes).fold(0, u32::saturating_add)
+    nodes.iter().filter_map(|id| conf.machine_by_id(*id)).map(|node| node.votes).fold(0, u32::saturating_add)
 }

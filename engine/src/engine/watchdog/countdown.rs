@@ -20,7 +20,8 @@ impl Engine {
     /// Called before the hellos of the previous membership are dropped.
     pub(in crate::engine) fn note_departures(&mut self, now: Time, left: &[(GroupMember, LeftReason)]) {
         for (GroupMember { node, .. }, reason) in left {
-            self.lease.is_parted |= *reason == LeftReason::NodeDown;
+            // The voter keeps no promise without a member, so nobody counts down on its side.
+            self.lease.is_parted |= *reason == LeftReason::NodeDown && !self.is_known_voter(*node);
             if let Some(steady) = &mut self.countdown.steady {
                 steady.together.remove(node);
             }

@@ -31,7 +31,8 @@ impl DatabaseView<'_> {
     pub(super) fn doubts_absent_nodes(&self) -> Option<DatabaseReason> {
         let absent = Vec::from_iter(self.replication.may_have_roster.iter().copied().filter(|it| !self.is_member(*it)));
         let is_removed = absent.iter().any(|node| self.conf.node_by_id(*node).is_none());
-        let had_quorum = |member| could_have_quorum(self.conf, |node| node == member || absent.contains(&node));
+        let may_have_voted = |node| absent.contains(&node) || self.conf.is_voter(node);
+        let had_quorum = |member| could_have_quorum(self.conf, |node| node == member || may_have_voted(node));
         let may_have_lost_it = |member: &NodeId| self.lacks_roster(*member) && (is_removed || had_quorum(*member));
         let may_have_served = !absent.is_empty() && self.state.members.keys().any(may_have_lost_it);
         may_have_served.then(|| DatabaseReason::NewerRecord { nodes: self.names(absent) })
@@ -95,7 +96,8 @@ impl DatabaseView<'_> {
 
     /// Whether a member has failed to save a roster before the first start, which needs a repair.
     pub(crate) fn is_first_save_failing(&self) -> bool {
-        self.replication.term() == 0 && self.replication.saved_by.values().any(|is_saved| !is_saved)
+        let mut answers = self.replication.saved_by.iter();
+        self.replication.term() == 0 && answers.any(|(node, is_saved)| !is_saved && !self.conf.is_voter(*node))
     }
 
     /// The copy with which the database continues if an operator accepts the loss of its rosters. Positions cannot be

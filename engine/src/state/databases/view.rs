@@ -32,12 +32,13 @@ impl ReplicatedState {
     }
 }
 
-/// Whether these nodes could have quorum, with the help of the quorum device.
+/// Whether these nodes could have quorum, with the help of the quorum device. The voter alone has none.
 pub(crate) fn could_have_quorum(conf: &Conf, is_included: impl Fn(NodeId) -> bool) -> bool {
     let nodes = conf.nodes.iter().filter(|node| is_included(node.id));
     let Some(votes) = nodes.map(|node| node.votes).reduce(u32::saturating_add) else { return false };
     let device = conf.qdevice.as_ref().map_or(0, |device| device.votes_of(conf.nodes.len()));
-    conf.cman.two_node || votes.saturating_add(device) >= Conf::quorum_of(conf.votes())
+    let voter = u32::from(conf.voter_id().is_some_and(is_included));
+    conf.cman.two_node || votes.saturating_add(device).saturating_add(voter) >= Conf::quorum_of(conf.votes())
 }
 
 impl DatabaseView<'_> {
@@ -88,7 +89,7 @@ impl DatabaseView<'_> {
         if still_runs || disks.values().flatten().any(is_sole) || !could_have_quorum(self.conf, is_absent) {
             return None;
         }
-        let nodes = self.names(self.conf.nodes.iter().map(|node| node.id).filter(|node| is_absent(*node)));
+        let nodes = self.names(self.conf.machines().map(|node| node.id).filter(|node| is_absent(*node)));
         Some(DatabaseReason::NewerRecord { nodes })
     }
 
@@ -118,7 +119,9 @@ impl DatabaseView<'_> {
         if stays_sole || *ignores_votes || self.has_votes() {
             return None;
         }
-        let nodes = self.names(saved_by.iter().filter(|(_, saved)| !**saved).map(|(&node, _)| node));
+        // The voter is awaited only here, when its vote is missing.
+        let voter = self.state.voter_id().filter(|voter| !saved_by.contains_key(voter));
+        let nodes = self.names(saved_by.iter().filter(|(_, saved)| !**saved).map(|(&node, _)| node).chain(voter));
         Some(if nodes.is_empty() { DatabaseReason::TooFewMembers } else { DatabaseReason::Saving { nodes } })
     }
 

@@ -61,7 +61,7 @@ impl WatchdogPromise {
     /// How much of the countdown has usually passed when corosync reports that the node is lost.
     pub(crate) fn usual_head_start_ms(&self, conf: &Conf, node: NodeId) -> u64 {
         let membership_ms = CorosyncTimes::configured(conf).membership_ms();
-        let others = conf.nodes.iter().map(|other| other.id).filter(|id| *id != node);
+        let others = conf.machines().map(|other| other.id).filter(|id| *id != node);
         if !self.allows_early_start {
             0
         } else if is_majority(conf, others) {
@@ -74,7 +74,7 @@ impl WatchdogPromise {
 
 /// Whether these nodes deny quorum to all others, whatever a quorum device does.
 pub(crate) fn is_majority(conf: &Conf, nodes: impl IntoIterator<Item = NodeId>) -> bool {
-    let votes = nodes.into_iter().filter_map(|id| conf.node_by_id(id)).map(|node| node.votes);
+    let votes = nodes.into_iter().filter_map(|id| conf.machine_by_id(id)).map(|node| node.votes);
     votes.fold(0, u32::saturating_add) >= Conf::quorum_of(conf.votes())
 }
 

@@ -26,6 +26,7 @@ pub struct Node {
     /// When the node's ricci stopped responding, and why.
     pub silent_since: Option<i64>,
     pub silent_why: Option<String>,
+    pub is_voter: bool,
 }
 
 /// A node to add.
@@ -56,6 +57,7 @@ struct Row {
     report_at: Option<i64>,
     silent_since: Option<i64>,
     silent_why: Option<String>,
+    is_voter: bool,
 }
 
 impl Row {
@@ -74,12 +76,25 @@ impl Row {
             report_at: self.report_at,
             silent_since: self.silent_since,
             silent_why: self.silent_why,
+            is_voter: self.is_voter,
         })
     }
 }
 
 impl Repo {
+    /// Without the voter.
     pub async fn nodes_of(&self, cluster: ClusterId) -> Result<Vec<Node>> {
+        Ok(self.machines_of(cluster).await?.into_iter().filter(|node| !node.is_voter).collect())
+    }
+
+    pub async fn set_voter(&self, cluster: ClusterId, name: &NodeName, is_voter: bool) -> Result<()> {
+        let sql = "UPDATE nodes SET is_voter = $3 WHERE cluster_id = $1 AND name = $2";
+        self.query(sql).bind(cluster).bind(name.as_str()).bind(is_voter).execute(&self.pool).await?;
+        Ok(())
+    }
+
+    /// The nodes and the voter, in the order in which they were added.
+    pub async fn machines_of(&self, cluster: ClusterId) -> Result<Vec<Node>> {
         let rows: Vec<Row> = self
             .query_as("SELECT * FROM nodes WHERE cluster_id = $1 ORDER BY id")
             .bind(cluster)
@@ -90,7 +105,8 @@ impl Repo {
 
     /// How many nodes each cluster has.
     pub async fn node_counts(&self) -> Result<BTreeMap<ClusterId, i64>> {
-        let sql = "SELECT cluster_id, count(*) FROM nodes WHERE cluster_id IS NOT NULL GROUP BY cluster_id";
+        let sql =
+            "SELECT cluster_id, count(*) FROM nodes WHERE cluster_id IS NOT NULL AND NOT is_voter GROUP BY cluster_id";
         let rows: Vec<(ClusterId, i64)> = self.query_as(sql).fetch_all(&self.pool).await?;
         Ok(rows.into_iter().collect())
     }

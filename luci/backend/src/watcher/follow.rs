@@ -311,9 +311,13 @@ impl StreamFollower {
         if digest == self.nodes_learned_from {
             return;
         }
-        for node in status.nodes.iter().filter(|node| node.configured) {
-            let node = NewNode::named(&node.name);
-            if let Err(error) = self.watcher.repo.add_node(Some(self.watcher.cluster), &node).await {
+        let repo = &self.watcher.repo;
+        for node in status.machines().filter(|node| node.configured) {
+            let stored = async {
+                repo.add_node(Some(self.watcher.cluster), &NewNode::named(&node.name)).await?;
+                repo.set_voter(self.watcher.cluster, &node.name, status.voter.as_deref() == Some(node)).await
+            };
+            if let Err(error) = stored.await {
                 tracing::error!(error = model::chain(&error), "a node cannot be stored");
                 return;
             }

@@ -18,7 +18,7 @@ use crate::http::session::PostedForm;
 
 async fn page(app: &App, who: Principal, cluster: &Cluster, errors: FormErrors) -> Result<ConfirmPage, PageError> {
     let heading = Text::from(sentence!("Destroy {name}", name = cluster.name));
-    let nodes = app.repo.nodes_of(cluster.id).await?;
+    let nodes = app.repo.machines_of(cluster.id).await?;
     let names = nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
     let mut paragraphs: Vec<Text> = vec![
         sentence!("Stops all services and the cluster software on {names}, and deletes cluster.conf and the cluster key there.", names).into(),

@@ -32,7 +32,8 @@ pub(super) async fn nodes(
     let snapshot = snapshot(&app, &cluster);
     let conf = known_conf(&app, &cluster).await?;
     let connectivity = ConnectivityPanel::new(&snapshot, conf.as_deref());
-    render(&NodesPage { shell, head, list, connectivity, usage: UsagePanel::new(&snapshot, conf.as_deref()) })
+    let voter = conf.as_ref().and_then(|conf| conf.voter_name()).map(ToString::to_string);
+    render(&NodesPage { shell, head, list, voter, connectivity, usage: UsagePanel::new(&snapshot, conf.as_deref()) })
 }
 
 /// The range of the graphs.

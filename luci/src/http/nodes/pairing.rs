@@ -1,6 +1,6 @@
 //! The forms to add a node to a cluster and to pair a node with luci.
 
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use backend::app::{App, AppError, Principal};
 use backend::repo::clusters::Cluster;
 use model::sentence;
@@ -18,7 +18,7 @@ async fn add_page(
     app: &App,
     who: Principal,
     cluster: &Cluster,
-    row: NodeRowForm,
+    (row, is_voter): (NodeRowForm, bool),
     errors: FormErrors,
 ) -> Result<NodeFormPage, PageError> {
     Ok(NodeFormPage {
@@ -32,23 +32,37 @@ async fn add_page(
         back: at(cluster, "/nodes"),
         row,
         fixed_name: false,
+        is_voter: Some(is_voter),
         others: String::new(),
         errors,
     })
 }
 
-pub(crate) async fn add_form(State(app): State<App>, who: Principal, cluster: Cluster) -> Page {
-    render(&add_page(&app, who, &cluster, NodeRowForm::empty(), FormErrors::default()).await?)
+/// What the form offers at first.
+#[derive(Debug, serde::Deserialize)]
+pub(crate) struct Preset {
+    #[serde(default)]
+    voter: bool,
+}
+
+pub(crate) async fn add_form(
+    State(app): State<App>,
+    who: Principal,
+    cluster: Cluster,
+    Query(preset): Query<Preset>,
+) -> Page {
+    render(&add_page(&app, who, &cluster, (NodeRowForm::empty(), preset.voter), FormErrors::default()).await?)
 }
 
 pub(crate) async fn add(State(app): State<App>, cluster: Cluster, PostedForm { who, fields }: PostedForm) -> Page {
+    let is_voter = fields.checked("voter");
     let result = match fields.node_entries() {
-        Ok(mut entries) if entries.len() == 1 => app.add_node(&who, &cluster, entries.remove(0)).await,
+        Ok(mut entries) if entries.len() == 1 => app.add_node(&who, &cluster, entries.remove(0), is_voter).await,
         Ok(_) => Err(AppError::field("node-0-name", "enter a node name")),
         Err(error) => Err(error),
     };
     let next = result.map(|task| NextPage::task(&task));
-    respond(&app, who, next, |who, errors| add_page(&app, who, &cluster, fields.node_row(0), errors)).await
+    respond(&app, who, next, |who, errors| add_page(&app, who, &cluster, (fields.node_row(0), is_voter), errors)).await
 }
 
 async fn pair_page(
@@ -59,7 +73,7 @@ async fn pair_page(
     errors: FormErrors,
 ) -> Result<NodeFormPage, PageError> {
     let back = node_address(cluster, &row.name);
-    let nodes = app.repo.nodes_of(cluster.id).await?;
+    let nodes = app.repo.machines_of(cluster.id).await?;
     let unpaired = nodes.iter().filter(|node| node.paired_at.is_none()).map(|node| node.name.as_str());
     let others = Vec::from_iter(unpaired.filter(|name| *name != row.name)).join(", ");
     Ok(NodeFormPage {
@@ -73,6 +87,7 @@ async fn pair_page(
         back,
         row,
         fixed_name: true,
+        is_voter: None,
         others,
         errors,
     })

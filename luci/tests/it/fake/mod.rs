@@ -543,6 +543,7 @@ impl World {
             services: services.collect(),
             nodes,
             protocol: self.protocol,
+            voter: None,
             waits_for_fencing_of: victims,
             evidence: self.evidence.clone().map(Box::new),
         }

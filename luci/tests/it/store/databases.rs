@@ -251,6 +251,11 @@ async fn clusters(repo: &Repo, out: &mut Transcript) -> (ClusterId, NodeRow) {
     let node = said!(out, repo.add_node(None, &new)).expect("node");
     said!(out, repo.set_node_cluster(node, cluster, &NodeName::from("node1".to_owned())));
     assert!(said!(out, repo.add_node(Some(cluster), &new)).is_none(), "it has one of this name");
+    for is_voter in [true, false] {
+        said!(out, repo.set_voter(cluster, &new.name, is_voter));
+        let machines = said!(out, repo.machines_of(cluster));
+        assert_eq!(machines.len() - repo.nodes_of(cluster).await.expect("nodes").len(), usize::from(is_voter));
+    }
     said!(out, repo.set_fingerprint(node, "print"));
     said!(out, repo.set_paired(node, 5));
     let paired = repo.node(node).await.expect("read").expect("a node");

@@ -29,6 +29,7 @@ const SUBJECT: ListDescription = ListDescription {
 #[derive(Debug, Template)]
 #[template(path = "nodes/list.html")]
 pub struct NodesPage {
+    pub voter: Option<String>,
     pub shell: Shell,
     pub head: HeadPanel,
     pub list: List,

@@ -324,6 +324,8 @@ pub struct NodeFormPage {
     pub row: NodeRowForm,
     /// The name cannot be changed.
     pub fixed_name: bool,
+    /// Whether the box for a voter is checked. `None`: the form has none.
+    pub is_voter: Option<bool>,
     /// The other unpaired nodes.
     pub others: String,
     pub errors: FormErrors,

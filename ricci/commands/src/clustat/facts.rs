@@ -151,6 +151,7 @@ fn status_of(members: members::Members) -> ClusterStatus {
         nodes: nodes.collect(),
         services: Vec::new(),
         protocol: None,
+        voter: None,
         waits_for_fencing_of: Vec::new(),
         evidence: None,
     }

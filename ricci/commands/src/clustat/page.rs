@@ -73,8 +73,7 @@ impl<'a> Page<'a> {
     pub(crate) fn nodes(&self) -> Vec<&'a NodeStatus> {
         let mut nodes: Vec<&NodeStatus> = self
             .status
-            .nodes
-            .iter()
+            .machines()
             .filter(|node| node.online || node.configured)
             .filter(|node| self.only_member.as_ref().is_none_or(|name| *name == node.name))
             .collect();

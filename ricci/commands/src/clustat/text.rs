@@ -127,7 +127,9 @@ fn node_status_text(page: &Page<'_>, node: &NodeStatus) -> String {
     if node.online && !node.configured {
         text.push_str(", Estranged");
     }
-    if runs_rgmanager(node) {
+    if page.status.voter.as_deref() == Some(node) {
+        text.push_str(", Voter");
+    } else if runs_rgmanager(node) {
         text.push_str(", rgmanager");
     }
     if node.standby {

@@ -56,7 +56,7 @@ pub fn render(conf: &Conf, corosync_dir: &Path, logfile: Option<String>, purpose
     let address = |name: &str| addresses.of(name).map_or_else(|| name.to_owned(), |address| address.to_string());
     let is_found_by_hostname = |own: &Node| format!("{hostname}.").starts_with(&format!("{}.", own.name));
     let options = RenderOptions {
-        addresses: conf.nodes.iter().map(|node| (node.name.clone(), links(node).map(address).collect())).collect(),
+        addresses: conf.machines().map(|node| (node.name.clone(), links(node).map(address).collect())).collect(),
         logfile: logfile.unwrap_or(RenderOptions::default().logfile),
         qdevice_certificates: corosync_dir.join("qdevice/net/nssdb").is_dir(),
         local_hostname: own.filter(|own| !is_found_by_hostname(own)).map(|own| (own.name.clone(), hostname.clone())),
@@ -82,7 +82,7 @@ pub fn resolve_new_names(active: &Conf, next: &Conf, corosync_dir: &Path) -> Opt
 /// names to corosync.
 pub fn adopt_addresses(conf: &Conf, running: &[NodeLinks], corosync_dir: &Path) {
     let mut addresses = Addresses::read(corosync_dir);
-    for node in &conf.nodes {
+    for node in conf.machines() {
         let Some(listed) = running.iter().find(|listed| listed.name.as_ref() == Some(&node.name)) else { continue };
         for (number, name) in (0..).zip(links(node)) {
             // corosync has a link to itself only on the first network.
@@ -116,7 +116,7 @@ fn links(node: &Node) -> impl Iterator<Item = &str> {
 
 /// All names that corosync and corosync-qdevice would resolve.
 fn names(conf: &Conf) -> impl Iterator<Item = &str> {
-    conf.nodes.iter().flat_map(links).chain(conf.qdevice.as_ref().map(|device| device.host.as_str()))
+    conf.machines().flat_map(links).chain(conf.qdevice.as_ref().map(|device| device.host.as_str()))
 }
 
 /// corosync does not start if it cannot open a log file, so such a file is replaced by the default.
@@ -147,14 +147,19 @@ fn prepare_log(file: &Path) -> io::Result<()> {
 /// The node that is this machine: by the host name, or else by its address.
 pub fn own_node<'a>(conf: &'a Conf, hostname: &str, addresses: &Addresses) -> Option<&'a Node> {
     let is_here = |node: &&Node| addresses.of(node.name.as_str()).is_some_and(|ip| source_towards(ip) == Some(ip));
-    let exact = conf.nodes.iter().find(|node| node.name.as_str() == hostname);
-    exact.or_else(|| conf.nodes.iter().find(is_here)).or_else(|| conf.nodes.iter().find(|node| is_host(node, hostname)))
+    let exact = conf.machines().find(|node| node.name.as_str() == hostname);
+    exact.or_else(|| conf.machines().find(is_here)).or_else(|| conf.machines().find(|node| is_host(node, hostname)))
+}
+
+/// Whether this machine is the voter.
+pub fn is_voter(conf: &Conf, corosync_dir: &Path) -> bool {
+    conf.voter.is_some() && own_node(conf, &hostname(), &Addresses::read(corosync_dir)) == conf.voter.as_ref()
 }
 
 /// Debian's installer maps the node's own name to 127.0.1.1, where no other node can reach it. In that case, the source
 /// address towards the other nodes replaces it.
 fn replace_loopback(conf: &Conf, own: &Node, is_only_loopback: bool, addresses: &mut Addresses) {
-    let others = conf.nodes.iter().filter(|node| node.id != own.id);
+    let others = conf.machines().filter(|node| node.id != own.id);
     if (is_only_loopback || addresses.of(own.name.as_str()).is_some_and(|address| address.is_loopback()))
         && let Some(source) = others.filter_map(|other| addresses.of(other.name.as_str())).find_map(source_towards)
     {

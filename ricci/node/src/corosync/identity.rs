@@ -37,10 +37,10 @@ pub fn difference(conf: &Conf, running: &RuntimeConf, local: NodeId) -> Option<D
     }
     let listed = running.nodes();
     let entry = |node: &Node| listed.iter().find(|entry| entry.id == Some(node.id) && is_same(entry, node));
-    if conf.node_by_id(local).and_then(entry).is_none() {
+    if conf.machine_by_id(local).and_then(entry).is_none() {
         return Some(Difference::OwnId(local));
     }
-    if listed.len() != conf.nodes.len() || conf.nodes.iter().any(|node| entry(node).is_none()) {
+    if listed.len() != conf.machines().count() || conf.machines().any(|node| entry(node).is_none()) {
         return Some(Difference::Nodes);
     }
     let is_on = |key: &str| running.number(key).map(|value| value != 0);
@@ -48,7 +48,7 @@ pub fn difference(conf: &Conf, running: &RuntimeConf, local: NodeId) -> Option<D
     let expected = running.number("quorum.expected_votes").and_then(|votes| u32::try_from(votes).ok());
     let settings = [
         ("provider", running.text("quorum.provider") != Some("corosync_votequorum")),
-        ("quorum_votes", conf.nodes.iter().any(|node| entry(node).is_some_and(|it| it.votes != u64::from(node.votes)))),
+        ("quorum_votes", conf.machines().any(|node| entry(node).is_some_and(|it| it.votes != u64::from(node.votes)))),
         ("two_node", is_on("quorum.two_node").unwrap_or(false) != two_node),
         (
             "wait_for_all",
@@ -77,9 +77,9 @@ impl Difference {
     /// Whether the node can join nevertheless. While a change of nodes or votes is in progress, corosync and
     /// cluster.conf are one version apart. That is safe if the current members are a majority by cluster.conf, too.
     pub fn is_tolerable(self, conf: &Conf, running: &RuntimeConf) -> bool {
-        let members = conf.nodes.iter().filter(|node| running.has_member(node.id));
+        let members = conf.machines().filter(|node| running.has_member(node.id));
         let present: u64 = members.map(|node| u64::from(node.votes)).sum();
-        let all: u64 = conf.nodes.iter().map(|node| u64::from(node.votes)).sum();
+        let all: u64 = conf.machines().map(|node| u64::from(node.votes)).sum();
         matches!(self, Self::Nodes | Self::Votes(_)) && present * 2 > all
     }
 
@@ -101,7 +101,7 @@ impl Difference {
                 "corosync on {node} is running with the node list {running}, but cluster.conf lists {configured}",
                 node,
                 running = list(running.nodes().iter().map(|entry| (entry.label(), entry.id))),
-                configured = list(conf.nodes.iter().map(|node| (node.name.as_str(), Some(node.id))))
+                configured = list(conf.machines().map(|node| (node.name.as_str(), Some(node.id))))
             ),
             Self::Votes(setting) => {
                 sentence!(

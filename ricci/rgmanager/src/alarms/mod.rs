@@ -134,7 +134,7 @@ impl Alarms {
         appeared: broadcast::Receiver<NodeChange>,
         servers: &Servers,
     ) {
-        if let Some(own) = self.conf.borrow().as_ref().and_then(|conf| conf.node_by_id(local)) {
+        if let Some(own) = self.conf.borrow().as_ref().and_then(|conf| conf.machine_by_id(local)) {
             self.context.node.clone_from(&own.name.0);
         }
         let context = &self.context;
@@ -198,7 +198,7 @@ impl Alarms {
         let found = self.duplicates.check(&self.context.node, status);
         self.set(AlarmSource::Duplicates, found);
         self.set(AlarmSource::Leaving, leaving::alarms(&self.context.node, status));
-        for node in &mut status.nodes {
+        for node in status.nodes.iter_mut().chain(status.voter.as_deref_mut()) {
             node.alarms.extend(match node.local {
                 true => self.sent.borrow().clone(),
                 false => self.others.get(&node.id).cloned().unwrap_or_default(),

@@ -234,6 +234,7 @@ fn head_of(status: &ClusterStatus) -> ClusterStatus {
         conf: status.conf.clone(),
         waits_for_fencing_of: status.waits_for_fencing_of.clone(),
         evidence: status.evidence.clone(),
+        voter: status.voter.clone(),
         ..*status
     }
 }
@@ -310,6 +311,7 @@ mod tests {
                     resources: Vec::new(),
                 })
                 .collect(),
+            voter: None,
             waits_for_fencing_of: Vec::new(),
             evidence: None,
         }

@@ -67,8 +67,7 @@ pub(crate) async fn admit(
         return Err(refused(alarm));
     }
     let key = options.paths.corosync_key();
-    let is_alone =
-        conf.nodes.len() > 1 && conf.nodes.iter().all(|node| node.id == local || !running.has_member(node.id));
+    let is_alone = conf.nodes.len() > 1 && conf.machines().all(|node| node.id == local || !running.has_member(node.id));
     if identity::uses_key_file(&running) && is_alone && is_newer(&key, Path::new(PID_FILE)) {
         return Err(refused(identity::replaced_key(&node, &key, now)));
     }

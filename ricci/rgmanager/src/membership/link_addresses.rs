@@ -40,7 +40,7 @@ pub(crate) async fn run(
 /// The kernel cannot end a detection that has begun, so the address is replaced by one that needs none.
 fn skip_detection(conf: &Conf, me: NodeId, corosync_dir: &Path) -> io::Result<()> {
     let tentative = Vec::from_iter(netlink::saved_addresses()?.into_iter().filter(SavedAddress::is_tentative));
-    let Some(node) = conf.node_by_id(me).filter(|_| !tentative.is_empty()) else { return Ok(()) };
+    let Some(node) = conf.machine_by_id(me).filter(|_| !tentative.is_empty()) else { return Ok(()) };
     let own = link_addresses(node, corosync_dir);
     let links = netlink::links()?;
     // Without a carrier, every address stays tentative.

@@ -22,14 +22,16 @@ const PAUSE: Duration = Duration::from_secs(60);
 const DOUBLINGS_MAX: usize = 5;
 /// Nodes that withdraw together return one after the other.
 const PAUSE_PER_NODE: Duration = Duration::from_secs(15);
+/// The pause of a voter that keeps dropping out.
+const VOTER_PAUSE: Duration = Duration::from_mins(5);
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 /// A decision to withdraw.
 pub(crate) struct Withdrawal {
     pub(crate) alarm: Alarm,
     pause: Duration,
-    /// The nodes that this one does not reach.
-    missing: Vec<IpAddr>,
+    /// The pause ends early if one of these nodes begins or ceases to answer.
+    watched: Vec<IpAddr>,
     terminate: Signal,
 }
 
@@ -95,7 +97,21 @@ impl Withdrawal {
         Some(Self {
             alarm: Alarm::new(AlarmKind::Withdrawn, cause, remedy, at),
             pause: PAUSE * (1 << count) + PAUSE_PER_NODE * place.unwrap_or(0),
-            missing: missing.iter().filter_map(|node| node.links.first()?.to_address.parse().ok()).collect(),
+            watched: addresses(missing),
+            terminate: signal(SignalKind::terminate()).ok()?,
+        })
+    }
+
+    /// Each loss of the voter stalls the nodes, and two in a row can outlast the leases of their watchdogs.
+    pub(crate) fn of_voter(host: &NodeName, nodes: &[NodeLinks], at: Time) -> Option<Self> {
+        let cause =
+            sentence!("The voter {host} has left the cluster for five minutes, because it keeps dropping out", host);
+        let advice = sentence!("Check the network and the load of {host}. To rejoin the cluster now, run there:", host);
+        let remedy = Alarm::remedy_with(advice, "systemctl restart rgmanager".to_owned());
+        Some(Self {
+            alarm: Alarm::new(AlarmKind::Withdrawn, cause, remedy, at),
+            pause: VOTER_PAUSE,
+            watched: addresses(nodes.iter().filter(|node| !node.is_local)),
             terminate: signal(SignalKind::terminate()).ok()?,
         })
     }
@@ -109,23 +125,27 @@ impl Withdrawal {
         tracing::info!("trying to join again in {} s, or when the cause ends", self.pause.as_secs());
         let joins = tokio::select! {
             _ = self.terminate.recv() => false,
-            _ = tokio::time::timeout(self.pause, cause_ends(options, self.missing)) => true,
+            _ = tokio::time::timeout(self.pause, cause_ends(options, self.watched)) => true,
         };
         drop(start_refusal::clear(&options.socket));
         joins
     }
 }
 
-/// Waits until a node answers that did not, cluster.conf is replaced, or somebody starts corosync.
-async fn cause_ends(options: &Options, missing: Vec<IpAddr>) {
+fn addresses<'a>(nodes: impl IntoIterator<Item = &'a NodeLinks>) -> Vec<IpAddr> {
+    nodes.into_iter().filter_map(|node| node.links.first()?.to_address.parse().ok()).collect()
+}
+
+/// Waits until other nodes answer than before, cluster.conf is replaced, or somebody starts corosync.
+async fn cause_ends(options: &Options, watched: Vec<IpAddr>) {
     let conf = || std::fs::read(&options.paths.cluster_conf).ok();
     let first_conf = conf();
-    let answered = count_answers(&missing).await;
+    let answered = count_answers(&watched).await;
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         if conf() != first_conf
             || query::local_node(LOOK_EVERY).await.is_ok()
-            || count_answers(&missing).await > answered
+            || count_answers(&watched).await != answered
         {
             return;
         }

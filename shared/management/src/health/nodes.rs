@@ -19,7 +19,7 @@ pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &R
     let mut problems = Vec::new();
     if status.quorum.quorate {
         problems.extend(status.nodes.iter().filter_map(|node| membership(node, status, riccis, records)));
-        problems.extend(quorum_device(status));
+        problems.extend(voter(status).or_else(|| quorum_device(status)));
     } else {
         problems.push(without_fencing::no_quorum(no_quorum(status, riccis), status));
     }
@@ -27,7 +27,7 @@ pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &R
         problems.extend(connectivity(node).or_else(|| weighted_checks(node)));
         problems.extend(ricci(&node.name, riccis));
     }
-    for node in &status.nodes {
+    for node in status.machines() {
         // `own_link` reports that one.
         let alarms = node.alarms.iter().filter(|one| !node.local || one.kind != AlarmKind::NoCarrier);
         problems.extend(alarms.map(|one| alarm(&node.name, one)));
@@ -44,7 +44,7 @@ pub(super) fn problems(status: &ClusterStatus, riccis: &[Ricci<'_>], records: &R
 
 /// Without quorum nothing is fenced or started, so the missing nodes are part of this problem.
 fn no_quorum(status: &ClusterStatus, riccis: &[Ricci<'_>]) -> Problem {
-    let missing = || status.nodes.iter().filter(|node| node.configured && !node.online);
+    let missing = || status.machines().filter(|node| node.configured && !node.online);
     let nodes: Vec<NodeName> = missing().map(|node| node.name.clone()).collect();
     let mut problem = Problem::new(ProblemKind::NoQuorum, "", sentence!("The cluster has no quorum"))
         .error()
@@ -210,6 +210,24 @@ fn remaining_method(node: &NodeStatus, fencing: &FencingStatus) -> Option<Senten
     let is_first_round = fencing.attempt as usize <= node.fence_proofs.len();
     (is_untried && is_first_round)
         .then(|| sentence!("No action needed yet: the cluster tries the fence method {method}.", method))
+}
+
+/// The voter is away, or only its corosync runs.
+fn voter(status: &ClusterStatus) -> Option<Problem> {
+    let voter = status.voter.as_ref().filter(|voter| voter.member != Membership::Member && status.has_state())?;
+    let name = &voter.name;
+    let (summary, consequence) = match voter.online {
+        true => (
+            sentence!("rgmanager is not running on the voter {name}", name),
+            sentence!("A failover takes longer, and a database may have to wait for the voter"),
+        ),
+        false => {
+            (sentence!("The voter {name} is offline", name), sentence!("The cluster may lose quorum if a node fails"))
+        }
+    };
+    let advice = sentence!("Check that {name} is running and can reach the nodes.", name)
+        .with_command(sentence!("Run on {host}:", host = name), "systemctl start rgmanager");
+    Some(Problem::new(ProblemKind::QuorumDevice, "", summary).consequence(consequence).advice(advice))
 }
 
 /// Only the quorum device can have the missing votes if all nodes are online.

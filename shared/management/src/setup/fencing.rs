@@ -65,7 +65,7 @@ pub fn watchdog_position(document: &Document, methods: &[MethodSpec]) -> Option<
 
 /// Every node with its fence methods.
 pub fn methods(document: &Document) -> Vec<(NodeName, Vec<MethodSpec>)> {
-    let nodes = document.select("/cluster/clusternodes/clusternode").into_iter();
+    let nodes = model::conf::cluster::voter::node_elements(document).into_iter();
     let names = nodes.filter_map(|node| document.attribute(node, "name")).map(NodeName::from);
     names.map(|name| (name.clone(), MethodSpec::read(document, &name).unwrap_or_default())).collect()
 }

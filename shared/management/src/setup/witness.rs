@@ -253,7 +253,9 @@ pub fn clean_host(conf: &Conf, typed: &str) -> Result<String, Sentence> {
 /// Why a cluster cannot have a witness.
 pub fn unsuitable(conf: &Conf) -> Option<Sentence> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
-    if conf.qdevice.is_none() && !conf.nodes.len().is_multiple_of(2) {
+    if conf.voter.is_some() {
+        Some(sentence!("a cluster can have a voter or a witness, but not both"))
+    } else if conf.qdevice.is_none() && !conf.nodes.len().is_multiple_of(2) {
         Some(sentence!(
             "a witness breaks the tie when the cluster splits into equal halves, so the cluster must have an even \
              number of nodes"

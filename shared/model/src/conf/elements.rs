@@ -889,6 +889,7 @@ pub const ELEMENTS: &[Element] = &[
             text("name", "The node's hostname or IP address on the first cluster link.").required(),
             attribute("nodeid", NODE_ID, "The ID of the node, which must be unique in the cluster.").required(),
             attribute("votes", FROM_ONE, "Votes for quorum.").default("1"),
+            attribute("role", Values::Words(&["voter"]), "A voter has one vote, runs no services and is never fenced."),
             text(
                 "memory",
                 "The amount of memory that is available for services on this node, for example 256G. Default: no \

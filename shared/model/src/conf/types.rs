@@ -29,8 +29,10 @@ pub struct Conf {
     pub cman: Cman,
     pub totem: Totem,
     pub fence_daemon: FenceDaemon,
-    /// In document order.
+    /// In document order, without the voter.
     pub nodes: Vec<Node>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub voter: Option<Node>,
     pub fence_devices: Vec<FenceDevice>,
     pub domains: Vec<Domain>,
     /// `<rm><resources>`: shared resources in document order.
@@ -512,9 +514,9 @@ impl Service {
 }
 
 impl Conf {
-    /// The default expected votes: those of the nodes and the quorum device.
+    /// The default expected votes: those of the nodes, the voter and the quorum device.
     pub fn votes(&self) -> u32 {
-        let nodes = self.nodes.iter().map(|node| node.votes).fold(0, u32::saturating_add);
+        let nodes = self.machines().map(|node| node.votes).fold(0, u32::saturating_add);
         nodes.saturating_add(self.qdevice.as_ref().map_or(0, |device| device.votes_of(self.nodes.len())))
     }
 

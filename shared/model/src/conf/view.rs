@@ -131,7 +131,7 @@ impl Reader<'_> {
         self.definitions = definitions(document);
         self.uses = uses(document);
         let fence_devices = self.read_fence_devices();
-        let nodes = self.read_nodes(&fence_devices);
+        let (nodes, voter) = self.read_nodes(&fence_devices);
         let rm = self.read_rm();
         self.service_names = placement::service_elements(document).into_iter().map(|(_, name)| name).collect();
         let services = self.read_services();
@@ -143,6 +143,7 @@ impl Reader<'_> {
             totem: self.read_totem(),
             fence_daemon: self.read_fence_daemon(),
             nodes,
+            voter,
             fence_devices,
             domains: self.read_domains(),
             resources: self.read_global_resources(),
@@ -269,8 +270,10 @@ impl Reader<'_> {
         devices
     }
 
-    fn read_nodes(&mut self, devices: &[FenceDevice]) -> Vec<Node> {
+    /// The nodes, and the voter.
+    fn read_nodes(&mut self, devices: &[FenceDevice]) -> (Vec<Node>, Option<Node>) {
         let mut nodes = Vec::new();
+        let mut voter = None;
         for element in self.document.select("/cluster/clusternodes/clusternode") {
             let name = NodeName::from(self.document.attribute(element, "name").unwrap_or_default());
             let methods = self.read_methods(element, &name, devices);
@@ -285,9 +288,14 @@ impl Reader<'_> {
             let Some(id) = self.required_number(element, "nodeid") else { continue };
             let capacity = Size::read(|name| self.text(element, name));
             let attributes = placement::node_attributes(self.document, element);
-            nodes.push(Node { name, id: NodeId(id), votes, altname, methods, unfence, capacity, attributes });
+            let node = Node { name, id: NodeId(id), votes, altname, methods, unfence, capacity, attributes };
+            if super::cluster::voter::is_voter(self.document, element) {
+                voter.get_or_insert(node);
+            } else {
+                nodes.push(node);
+            }
         }
-        nodes
+        (nodes, voter)
     }
 
     fn read_methods(&mut self, node: ElementId, name: &NodeName, devices: &[FenceDevice]) -> Vec<FenceMethod> {

@@ -66,8 +66,10 @@ fn loss(
 ) -> Loss {
     let left: Vec<NodeId> = ids.iter().copied().filter(|id| !lost.contains(id)).collect();
     let votes = |ids: &[NodeId]| ids.iter().filter_map(|&id| conf.node_by_id(id)).map(|node| node.votes).sum::<u32>();
-    let votes_left = votes(&left);
-    let votes_expected = conf.cman.votes_expected.filter(|_| !conf.cman.two_node).unwrap_or_else(|| votes(ids));
+    let of_voter = conf.voter.as_ref().map_or(0, |voter| voter.votes);
+    let votes_left = votes(&left) + of_voter;
+    let votes_expected =
+        conf.cman.votes_expected.filter(|_| !conf.cman.two_node).unwrap_or_else(|| votes(ids) + of_voter);
     let quorate = if conf.cman.two_node { votes_left > 0 } else { votes_left * 2 > votes_expected };
     let name = |id: NodeId| conf.node_by_id(id).map(|node| node.name.clone()).unwrap_or_default();
     let fates = services.iter().map(|service| {

@@ -84,8 +84,11 @@ pub struct ClusterStatus {
     pub coordinator: Option<NodeId>,
     /// `clusvcadm -l`: starts and failover are blocked.
     pub locked: bool,
-    /// All nodes in cluster.conf and all other members, by ID.
+    /// All nodes in cluster.conf and all other members, by ID, except the voter.
     pub nodes: Vec<NodeStatus>,
+    /// The member that only votes, if cluster.conf has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub voter: Option<Box<NodeStatus>>,
     /// By name.
     pub services: Vec<ServiceStatus>,
     /// Nodes that must be fenced before services can start.
@@ -322,7 +325,12 @@ impl ClusterStatus {
 
     /// The node with this name.
     pub fn node(&self, name: &NodeName) -> Option<&NodeStatus> {
-        self.nodes.iter().find(|node| &node.name == name)
+        self.machines().find(|node| &node.name == name)
+    }
+
+    /// The nodes, and then the voter.
+    pub fn machines(&self) -> impl Iterator<Item = &NodeStatus> {
+        self.nodes.iter().chain(self.voter.as_deref())
     }
 
     /// The service with this full name.

@@ -6,12 +6,14 @@ use calls::claims::Claim;
 use management::health::diagnosis::firewall::{LINK_BLOCKED, advice_for_ricci};
 use management::health::titles;
 use management::wire::api::{HostOperationKind, ProblemCode, PutConf, StartCluster};
+use model::conf::cluster::voter;
 use model::conf::secrets::sealed;
 use model::conf::types::Conf;
 use model::conf::{Document, Edit, digest, load_view};
 use model::ids::NodeName;
 use model::sentence;
 use model::sentence::{Sentence, Text};
+use model::status::ClusterStatus;
 use serde::{Deserialize, Serialize};
 
 use crate::runner::cluster::{Cluster, model};
@@ -57,6 +59,12 @@ pub struct ImportCluster {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddNode {
     pub node: NodeName,
+    /// It only votes, and replaces the witness.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_voter: bool,
+    /// Its address on the second link.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub altname: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -182,9 +190,41 @@ impl Procedure for PairNode {
 
 impl AddNode {
     fn edits(&self, text: &str) -> Result<Vec<Edit>> {
-        let edit = Edit::AddNode { name: self.node.clone(), id: None, votes: None, altname: None };
-        Ok(Vec::from_iter(model(text)?.node(&self.node).is_none().then_some(edit)))
+        let conf = model(text)?;
+        let name = &self.node;
+        Ok(match conf.machine(name) {
+            Some(known) if conf.is_voter(known.id) != self.is_voter => {
+                let text = sentence!("{node} cannot change its role between node and voter", node = name);
+                return Err(Failure::refused(text));
+            }
+            Some(_) => Vec::new(),
+            None if self.is_voter => voter::add(&conf, name, self.altname.as_deref()),
+            None => vec![Edit::AddNode { name: name.clone(), id: None, votes: None, altname: self.altname.clone() }],
+        })
     }
+}
+
+/// With the votes of both the witness and the voter, each side of a split could have quorum. So the voter starts only
+/// when no node counts the witness any more.
+async fn retire_witness(ctx: &Context<'_>) -> Result<()> {
+    let conf = model(&ctx.cluster.conf().await?)?;
+    let deadline = ctx.cluster.deadline(MEMBER_WAIT);
+    for node in conf.nodes.iter().map(|node| &node.name) {
+        while counts_witness(&conf, &ctx.cluster.call(node, calls::STATUS, &()).await?) {
+            if deadline.has_passed(ctx.cluster) {
+                let text = sentence!("{node} still counts the vote of the witness; stop corosync-qdevice there", node);
+                return Err(Failure::unreachable(text));
+            }
+            ctx.wait(LOOK_EVERY, None).await?;
+        }
+        ctx.cluster.call(node, calls::DELETE_WITNESS_CERTIFICATE, &()).await?;
+    }
+    Ok(())
+}
+
+fn counts_witness(conf: &Conf, status: &ClusterStatus) -> bool {
+    let online = conf.machines().filter(|node| status.node(&node.name).is_some_and(|it| it.online));
+    status.quorum.votes > Some(online.map(|node| node.votes).sum())
 }
 
 impl Procedure for AddNode {
@@ -208,6 +248,12 @@ impl Procedure for AddNode {
     }
 
     async fn preview(&self, preview: &mut Preview<'_>) -> Result<()> {
+        if self.is_voter
+            && !sealed::plain(&Document::parse(&preview.cluster.conf().await?).0, |_, _, _| false).is_empty()
+        {
+            let text = sentence!("the voter would get the passwords in cluster.conf; first run: ccs --movesecrets");
+            return Err(Failure::refused(text));
+        }
         preview.change_conf(&|text| self.edits(text)).await
     }
 
@@ -217,11 +263,18 @@ impl Procedure for AddNode {
     }
 
     async fn perform(&self, step: Step, ctx: &Context<'_>) -> Result<Text> {
-        if step != Step::ClusterConf {
-            return on_node(step, ctx).await;
-        }
         let name = &self.node;
-        ctx.change_conf(sentence!("node {name} added", name), &|text| self.edits(text)).await.map(saved)
+        match step {
+            Step::Key => copy_key(ctx, !self.is_voter).await,
+            Step::ClusterConf => {
+                ctx.change_conf(sentence!("node {name} added", name), &|text| self.edits(text)).await.map(saved)
+            }
+            Step::Conf if self.is_voter => {
+                retire_witness(ctx).await?;
+                write_conf(ctx).await
+            }
+            _ => on_node(step, ctx).await,
+        }
     }
 }
 
@@ -231,7 +284,7 @@ async fn on_node(step: Step, ctx: &Context<'_>) -> Result<Text> {
         Step::Pair => ctx.task.register(ctx.step, Registration::Pair).await,
         Step::Adopt => ctx.task.register(ctx.step, Registration::Adopt).await,
         Step::MakeKey => ctx.call(calls::MAKE_COROSYNC_KEY, &()).await.map(|_| "cluster key installed".into()),
-        Step::Key => copy_key(ctx).await,
+        Step::Key => copy_key(ctx, true).await,
         Step::ClusterConf | Step::Conf => write_conf(ctx).await,
         Step::Start => {
             ctx.call(calls::START_CLUSTER, &StartCluster { enable: true }).await?;
@@ -250,14 +303,17 @@ async fn contact(ctx: &Context<'_>) -> Result<Text> {
     }
 }
 
-async fn copy_key(ctx: &Context<'_>) -> Result<Text> {
+/// `with_certificate`: also that of the witness.
+async fn copy_key(ctx: &Context<'_>, with_certificate: bool) -> Result<Text> {
     let own = ctx.node()?;
     let mut why = Failure::unreachable("no other node of the cluster is paired with luci");
     for other in ctx.cluster.nodes().await?.iter().filter(|other| *other != own) {
         match ctx.cluster.call(other, calls::COROSYNC_KEY, &()).await {
             Ok(key) => {
                 ctx.call(calls::PUT_COROSYNC_KEY, &key).await?;
-                copy_certificate(ctx, other).await?;
+                if with_certificate {
+                    copy_certificate(ctx, other).await?;
+                }
                 return Ok(sentence!("cluster key copied from {other}", other).into());
             }
             Err(Failure::Ricci(calls::RicciError::NotPaired { .. })) => {}
@@ -285,7 +341,9 @@ async fn write_conf(ctx: &Context<'_>) -> Result<Text> {
     let references = sealed::references(&Document::parse(&text).0);
     let names: Vec<&str> = references.iter().filter_map(|found| sealed::referred(&found.value)).collect();
     // A secret that no node has is not fatal: the node's report lists it, and other nodes can still fence.
-    copy_secrets(ctx, &names).await?;
+    if model(&text)?.voter_name() != Some(ctx.node()?) {
+        copy_secrets(ctx, &names).await?;
+    }
     let put = PutConf { text, origin: ctx.task.origin(), offline: true, despite_agents: false };
     match ctx.call(calls::PUT_CONF, &put).await {
         Ok(accepted) => Ok(sentence!("configuration version {version} saved", version = accepted.version).into()),

@@ -77,7 +77,7 @@ impl DeleteNode {
 
     fn edits(&self, text: &str) -> Result<Vec<Edit>> {
         let edit = Edit::RemoveNode { name: self.node.clone(), from_domains: true };
-        Ok(Vec::from_iter(model(text)?.node(&self.node).is_some().then_some(edit)))
+        Ok(Vec::from_iter(model(text)?.machine(&self.node).is_some().then_some(edit)))
     }
 
     /// The cluster would refuse the new version, but only after the node has left.
@@ -155,7 +155,7 @@ impl Procedure for DeleteNode {
     async fn guard(&self, step: Step, ctx: &Context<'_>) -> Result<()> {
         match step {
             Step::Leave if !ctx.is_reviewed => crate::preview(self, ctx.cluster).await.map(drop),
-            Step::Forget if model(&ctx.cluster.conf().await?)?.node(&self.node).is_some() => Err(outdated()),
+            Step::Forget if model(&ctx.cluster.conf().await?)?.machine(&self.node).is_some() => Err(outdated()),
             _ => Ok(()),
         }
     }

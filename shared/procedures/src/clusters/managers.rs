@@ -60,7 +60,7 @@ impl Pairing {
 
 impl Pairings {
     pub async fn read(cluster: &dyn Cluster) -> Result<Self> {
-        let nodes = cluster.nodes().await?;
+        let nodes = cluster.machines().await?;
         let mut all = Self::default();
         let answers = join_all(nodes.iter().map(|node| cluster.call(node, calls::MANAGERS, &()))).await;
         for (node, answer) in nodes.into_iter().zip(answers) {
@@ -131,7 +131,7 @@ fn readable_secrets(text: &str) -> Vec<Sentence> {
 /// Fails unless at least one node has saved the revocation.
 pub async fn revoke(cluster: &dyn Cluster, typed: &str) -> Result<RevocationResult> {
     let (fingerprint, name) = Pairings::read(cluster).await?.find(typed)?;
-    let nodes = cluster.nodes().await?;
+    let nodes = cluster.machines().await?;
     let revocation = Revocation { fingerprint };
     let text = cluster.conf().await?;
     let answers = join_all(nodes.iter().map(|node| cluster.call(node, calls::REVOKE, &revocation))).await;

@@ -26,8 +26,13 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The way to the nodes of one cluster, with a clock.
 pub trait Cluster: Sync {
-    /// All nodes, also those that do not respond.
+    /// All nodes, also those that do not respond. The voter is not one of them.
     fn nodes(&self) -> BoxFuture<'_, Result<Vec<NodeName>>>;
+
+    /// The nodes and the voter.
+    fn machines(&self) -> BoxFuture<'_, Result<Vec<NodeName>>> {
+        self.nodes()
+    }
 
     /// Makes one call of ricci, and returns the body of its response.
     fn exchange<'a>(&'a self, node: &'a NodeName, exchange: Exchange) -> BoxFuture<'a, Result<Vec<u8>>>;

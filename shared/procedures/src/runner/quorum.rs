@@ -21,9 +21,9 @@ pub async fn is_lost_without(cluster: &dyn Cluster, nodes: &[NodeName]) -> Resul
     let unknown = || Failure::unreachable(sentence!("the cluster has not reported its votes"));
     let (present, expected) = status.quorum.votes.zip(status.quorum.votes_expected).ok_or_else(unknown)?;
     let conf = model(&cluster.conf().await?)?;
-    let online = conf.nodes.iter().filter(|node| status.node(&node.name).is_some_and(|it| it.online));
+    let online = conf.machines().filter(|node| status.node(&node.name).is_some_and(|it| it.online));
     let (leaving, staying): (Vec<_>, Vec<_>) = online.partition(|node| nodes.contains(&node.name));
     let left = present.saturating_sub(leaving.iter().map(|node| node.votes).sum());
     let needed = if conf.cman.two_node && conf.qdevice.is_none() { 1 } else { Conf::quorum_of(expected) };
-    Ok(status.quorum.quorate && (staying.is_empty() || left < needed))
+    Ok(status.quorum.quorate && (staying.iter().all(|node| conf.is_voter(node.id)) || left < needed))
 }

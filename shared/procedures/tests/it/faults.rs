@@ -202,7 +202,7 @@ fn node_is_added() {
         world
     };
     let is_right = |world: &World| world.conf.nodes.len() == 4 && world.is_online(&"n4".into());
-    withstands(world, |_| join::AddNode { node: "n4".into() }.into(), is_right);
+    withstands(world, |_| join::AddNode { node: "n4".into(), is_voter: false, altname: None }.into(), is_right);
 }
 
 #[test]

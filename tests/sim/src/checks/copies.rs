@@ -105,5 +105,6 @@ fn is_delayed((state, conf): (&ReplicatedState, &Conf), service: &Service, id: N
 
 fn is_in_domain(conf: &Conf, service: &Service, id: NodeId) -> bool {
     let domain = service.domain.as_ref().and_then(|name| conf.domain(name));
-    domain.is_none_or(|domain| domain.nodes.iter().any(|(name, _)| conf.node(name).is_some_and(|node| node.id == id)))
+    let is_it = |name| conf.node(name).is_some_and(|node| node.id == id);
+    !conf.is_voter(id) && domain.is_none_or(|domain| domain.nodes.iter().any(|(name, _)| is_it(name)))
 }

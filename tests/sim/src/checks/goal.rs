@@ -38,6 +38,7 @@ impl Sim {
             match engine.replicated() {
                 None => unmet.push(format!("n{id} has no state")),
                 Some(theirs) if theirs.branch != state.branch => unmet.push(format!("n{id} has another history")),
+                Some(theirs) if theirs.voter_id() == Some(id) => {}
                 Some(theirs) if !theirs.members.get(&id).is_some_and(|member| member.clean) => {
                     unmet.push(format!("n{id} is not a clean member"));
                 }
@@ -194,6 +195,7 @@ pub(crate) fn keeps_ready(state: &ReplicatedState, conf: &Conf, service: &Servic
     let runs_there = |other: &ServiceName| state.services.get(other).is_some_and(|record| record.owner == Some(node));
     conf.always_ready_services().contains(service)
         && in_domain
+        && !conf.is_voter(node)
         && !state.standby.contains(&node)
         && !conf.exclusive_services().iter().any(runs_there)
 }

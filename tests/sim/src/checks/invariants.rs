@@ -276,7 +276,7 @@ impl Sim {
         let engine = self.nodes.get(&id).and_then(|node| node.daemon.as_ref()).map(|daemon| &daemon.engine);
         let Some((state, conf)) = engine.and_then(|engine| engine.replicated().zip(engine.conf())) else { return };
         let founders: BTreeSet<NodeId> = state.members.keys().copied().collect();
-        if founding && self.is_minority(founders.len()) {
+        if founding && self.is_minority(founders.len() + state.voter.iter().count()) {
             self.founded_by_few.insert(history);
         }
         for (instance, disabled) in &mut self.disabled {

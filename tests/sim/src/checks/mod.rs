@@ -10,3 +10,4 @@ mod progress;
 mod status_output;
 pub mod survival;
 pub(crate) mod versions;
+mod voter;

@@ -55,8 +55,8 @@ impl Spec {
         let (is_outage, is_cascade) = (shortcut == Some(Shortcut::TrustDisks), needs_cascade(shortcut));
         let sizes = [2, 2, 3, 3, 3, 3, 4, 5];
         let sizes = &sizes[2 * usize::from(is_cascade)..];
-        self.has_device |= is_outage;
-        self.nodes = if self.has_device { 2 } else { sizes[rng.index(sizes.len())] };
+        self.has_device |= is_outage && !self.has_voter;
+        self.nodes = if self.has_device || self.has_voter { 2 } else { sizes[rng.index(sizes.len())] };
         self.methods.resize(self.nodes as usize, 1);
         self.services.truncate(1);
         self.services.iter_mut().for_each(|service| (service.domain, service.exclusive) = (None, 0));
@@ -79,7 +79,7 @@ impl Spec {
             setting: 1,
             has_reader: rng.chance(300),
         });
-        self.has_device |= self.nodes == 2 && rng.chance(400);
+        self.has_device |= self.machines() == 2 && rng.chance(400);
     }
 
     /// The next version: another setting, another mode, or one copy more or less.

@@ -308,6 +308,7 @@ impl MessageAdapter<'_> {
                 protocol: engine::PROTOCOL,
                 instances: BTreeMap::new(),
                 withheld_conf: None,
+                is_voter: false,
                 state: if flaw == 1 { Some(self.state_tag(from)) } else { None },
                 claims: BTreeMap::new(),
                 conf: match flaw {

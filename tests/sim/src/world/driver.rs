@@ -72,6 +72,7 @@ impl Sim {
         let Some(pid) = self.daemon(id).map(|daemon| daemon.pid) else { return };
         let Some(action) = self.distort(id, action) else { return };
         self.note_signs(id, &action);
+        self.check_voter(id, &action);
         match action {
             Action::JoinGroup => self.join_group(id, pid),
             Action::LeaveGroup => {

@@ -40,13 +40,16 @@ impl Sim {
     }
 
     fn may_change_nodes(&mut self, spec: &Spec, row: &str) -> bool {
-        spec.nodes as usize == self.nodes.len() && !self.effects.contains(row) && self.rng.chance(300)
+        !spec.has_voter
+            && spec.nodes as usize == self.nodes.len()
+            && !self.effects.contains(row)
+            && self.rng.chance(300)
     }
 
     /// The operator stops a node that is to be removed, and offers the configuration until it is active.
     fn continue_node_change(&mut self, spec: &mut Spec) -> u64 {
         let (lines, surplus) = (self.lines, NodeId(spec.nodes + 1));
-        if spec.nodes as usize != self.nodes.len() {
+        if spec.machines() as usize != self.nodes.len() {
             self.node_changes.has_begun = true;
             if self.daemon(surplus).is_none() {
                 self.power_off(surplus);
@@ -119,6 +122,6 @@ impl Sim {
     }
 
     fn count_nodes(&mut self, conf: &ConfText) -> usize {
-        self.conf(conf).map_or(0, |conf| conf.nodes.len())
+        self.conf(conf).map_or(0, |conf| conf.machines().count())
     }
 }

@@ -67,7 +67,7 @@ impl Sim {
     }
 
     pub(crate) fn draw_fencing_by_hand(&mut self, victim: NodeId) {
-        if let Some(by) = self.some_daemon().filter(|by| *by != victim) {
+        if let Some(by) = self.some_daemon().filter(|by| *by != victim && !self.is_voter(*by)) {
             self.fence_by_hand(by, victim);
         }
     }

@@ -19,7 +19,7 @@ impl App {
             return Err(AppError::field("name", sentence!("type the name {name} to confirm", name)));
         }
         // A node that keeps the configuration and the key would start the services again.
-        let nodes = self.repo.nodes_of(cluster.id).await?;
+        let nodes = self.repo.machines_of(cluster.id).await?;
         let snapshot = self.watchers.snapshot_or_unknown(cluster);
         for node in &nodes {
             if node.paired_at.is_none()

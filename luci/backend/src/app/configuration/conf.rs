@@ -478,7 +478,7 @@ pub(crate) fn cluster_and_nodes(text: &str) -> Result<(String, Vec<NodeName>), A
 
 /// Whether a cluster.conf contains this node.
 pub(crate) fn names_node(text: &str, name: &NodeName) -> bool {
-    conf::load_view(text).is_some_and(|conf| conf.node(name).is_some())
+    conf::load_view(text).is_some_and(|conf| conf.machine(name).is_some())
 }
 
 impl App {

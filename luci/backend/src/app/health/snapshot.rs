@@ -50,9 +50,10 @@ impl App {
     /// change.
     pub async fn refresh_health(&self, cluster: &Cluster) -> Result<(), AppError> {
         let conf = self.known_conf(cluster.id).await?;
-        let nodes = self.repo.nodes_of(cluster.id).await?;
+        let nodes = self.repo.machines_of(cluster.id).await?;
         let is_paired = |name: &NodeName| nodes.iter().any(|node| node.name == *name && node.paired_at.is_some());
-        let configured = conf.iter().flat_map(|conf| &conf.nodes).filter(|_| cluster.state == ClusterState::Managed);
+        let configured =
+            conf.iter().flat_map(|conf| conf.machines()).filter(|_| cluster.state == ClusterState::Managed);
         let unpaired = configured.map(|node| node.name.clone()).filter(|name| !is_paired(name)).collect();
         // A single node has no peer to fence it.
         let conf = conf.as_deref().filter(|conf| conf.nodes.len() > 1);

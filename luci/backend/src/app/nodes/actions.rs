@@ -96,7 +96,7 @@ pub(in crate::app) async fn accepted_in_time(
 impl App {
     /// The node of this cluster with this name.
     pub async fn node(&self, cluster: &Cluster, name: &str) -> Result<Node, AppError> {
-        let nodes = self.repo.nodes_of(cluster.id).await?;
+        let nodes = self.repo.machines_of(cluster.id).await?;
         nodes
             .into_iter()
             .find(|node| node.name.as_str() == name)
@@ -207,7 +207,13 @@ impl App {
     }
 
     /// Starts adding a node to a cluster; returns the task ID.
-    pub async fn add_node(&self, who: &Principal, cluster: &Cluster, entry: NodeEntry) -> Result<String, AppError> {
+    pub async fn add_node(
+        &self,
+        who: &Principal,
+        cluster: &Cluster,
+        entry: NodeEntry,
+        is_voter: bool,
+    ) -> Result<String, AppError> {
         let NodeEntry { node, secret } = entry;
         let wrong: Vec<_> = [
             check_host_name("node-0-name", node.name.as_str()).err(),
@@ -226,8 +232,9 @@ impl App {
             return Err(AppError::Invalid { fields: wrong });
         }
         let NewNode { name, .. } = &node;
-        self.admit(cluster, &join::AddNode { node: name.clone() }.into()).await?;
+        self.admit(cluster, &join::AddNode { node: name.clone(), is_voter, altname: None }.into()).await?;
         let row = self.add_or_reuse_entry(cluster, &node).await?;
+        self.repo.set_voter(cluster.id, name, is_voter).await?;
         let address = sentence!("address {host}", host = node.host);
         self.audit(who, Some(&cluster.name), "add-node", name.as_str(), &address, "begun").await?;
         self.begin(who, Some(cluster.id), Input::AddNode { node: row }, vec![(row, secret)]).await
@@ -235,7 +242,7 @@ impl App {
 
     /// luci has a record of every node in cluster.conf, also of one that is not set up yet.
     async fn add_or_reuse_entry(&self, cluster: &Cluster, node: &NewNode) -> Result<NodeRow, AppError> {
-        let nodes = self.repo.nodes_of(cluster.id).await?;
+        let nodes = self.repo.machines_of(cluster.id).await?;
         let is_untouched = |known: &&Node| known.name == node.name && known.fingerprint.is_none();
         let Some(known) = nodes.iter().find(is_untouched) else { return self.add_entry(Some(cluster.id), node).await };
         self.repo.move_node(known.id, &node.host, node.port).await?;

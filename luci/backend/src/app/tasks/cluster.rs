@@ -92,7 +92,7 @@ impl ClusterClient<'_> {
     /// Read each time, because a step can pair a node.
     pub(in crate::app) async fn known(&self) -> std::result::Result<Vec<Node>, RepoError> {
         let mut nodes = match &self.cluster {
-            Some(cluster) => self.app.repo.nodes_of(cluster.id).await?,
+            Some(cluster) => self.app.repo.machines_of(cluster.id).await?,
             None => Vec::new(),
         };
         for row in &self.rows {
@@ -111,6 +111,10 @@ impl ClusterClient<'_> {
 
 impl procedures::Cluster for ClusterClient<'_> {
     fn nodes(&self) -> BoxFuture<'_, Result<Vec<NodeName>>> {
+        Box::pin(async { Ok(self.known().await?.into_iter().filter(|it| !it.is_voter).map(|it| it.name).collect()) })
+    }
+
+    fn machines(&self) -> BoxFuture<'_, Result<Vec<NodeName>>> {
         Box::pin(async { Ok(self.known().await?.into_iter().map(|node| node.name).collect()) })
     }
 

@@ -133,7 +133,10 @@ impl Input {
             Self::Procedure { plan } | Self::Command { plan } => plan,
             Self::CreateCluster { nodes } => join::CreateCluster { nodes: names(nodes) }.into(),
             Self::ImportCluster { node } => join::ImportCluster { node: name_of(node) }.into(),
-            Self::AddNode { node } => join::AddNode { node: name_of(node) }.into(),
+            Self::AddNode { node } => {
+                let is_voter = known.iter().any(|it| it.id == node && it.is_voter);
+                join::AddNode { node: name_of(node), is_voter, altname: None }.into()
+            }
             Self::PairNode { node, others, target } => {
                 join::PairNode { node: target.map_or_else(|| name_of(node), |it| it.name), others: names(others) }
                     .into()

@@ -101,7 +101,7 @@ async fn add(
     cluster: Cluster,
     Body(new): Body<NewNodeBody>,
 ) -> ApiResult<Response> {
-    Ok(begun(app.add_node(&who, &cluster, new.entry()).await?))
+    Ok(begun(app.add_node(&who, &cluster, new.entry(), false).await?))
 }
 
 async fn remove(

@@ -6,8 +6,8 @@ use super::options::Options;
 use crate::ccs::fault::CcsError;
 
 /// The commands with an address or a host as an argument, and its position.
-const POSITIONS: [(&str, usize); 5] =
-    [("addnode", 0), ("addalt", 1), ("setwitness", 0), ("setmulticast", 0), ("setaltmulticast", 0)];
+const POSITIONS: [(&str, usize); 6] =
+    [("addnode", 0), ("addalt", 1), ("setvoter", 0), ("setwitness", 0), ("setmulticast", 0), ("setaltmulticast", 0)];
 
 fn plain(option: &str, text: &str) -> Result<String, CcsError> {
     foreign_character(text).map_or_else(|| Ok(convert(option, text)), |fault| Err(CcsError::new(fault.text())))

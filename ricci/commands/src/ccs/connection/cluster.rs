@@ -9,6 +9,7 @@ use calls::{Call, Exchange};
 use management::health::{Observation, Records, health};
 use management::wire::api::ProblemCode;
 use model::conf::load_view;
+use model::conf::types::Conf;
 use model::ids::{NodeName, Time};
 use model::status::{ClusterStatus, Phase, StreamItem, Subject, legacy_texts};
 use procedures::{BoxFuture, Cluster, Event, Failure, Result, View};
@@ -34,7 +35,9 @@ pub(in crate::ccs) struct Nodes {
     pub(in crate::ccs) host: NodeConnection,
     /// Its name.
     pub(in crate::ccs) cluster: Option<String>,
+    /// The voter comes last.
     all: Vec<Node>,
+    voter: Option<NodeName>,
     credentials: Credentials,
     /// The configuration includes the changes that `--defer` has collected.
     pub(in crate::ccs) uses_draft: bool,
@@ -84,8 +87,18 @@ impl Nodes {
         let home = StateFolder::open()?;
         let credentials = options.credentials();
         let addresses = Hosts::new(options, &home, &credentials).nodes(text, Some(&host.address));
-        let nodes = Self::open(options, host, conf.nodes.into_iter().map(|node| node.name).zip(addresses).collect())?;
-        Ok(Self { cluster: Some(conf.name), ..nodes })
+        let nodes = Self::open(options, host, conf.machines().map(|node| node.name.clone()).zip(addresses).collect())?;
+        Ok(nodes.of_cluster(&conf))
+    }
+
+    /// Takes the name of the cluster, and that of its voter.
+    pub(in crate::ccs) fn of_cluster(self, conf: &Conf) -> Self {
+        Self { cluster: Some(conf.name.clone()), ..self }.with_voter(conf.voter_name().cloned())
+    }
+
+    pub(in crate::ccs) fn with_voter(mut self, voter: Option<NodeName>) -> Self {
+        self.all.sort_by_key(|node| Some(&node.name) == voter.as_ref());
+        Self { voter, ..self }
     }
 
     /// A node that cannot be reached is no error yet.
@@ -106,6 +119,7 @@ impl Nodes {
         });
         Ok(Self {
             all: all.collect(),
+            voter: None,
             cluster: None,
             host,
             credentials,
@@ -121,7 +135,12 @@ impl Nodes {
         self.all.iter().map(|node| (node.name.clone(), node.address.clone())).collect()
     }
 
+    /// Without the voter.
     pub(in crate::ccs) fn names(&self) -> Vec<NodeName> {
+        self.machine_names().into_iter().filter(|name| Some(name) != self.voter.as_ref()).collect()
+    }
+
+    pub(in crate::ccs) fn machine_names(&self) -> Vec<NodeName> {
         self.all.iter().map(|node| node.name.clone()).collect()
     }
 
@@ -239,6 +258,10 @@ impl Nodes {
 impl Cluster for Nodes {
     fn nodes(&self) -> BoxFuture<'_, Result<Vec<NodeName>>> {
         Box::pin(std::future::ready(Ok(self.names())))
+    }
+
+    fn machines(&self) -> BoxFuture<'_, Result<Vec<NodeName>>> {
+        Box::pin(std::future::ready(Ok(self.machine_names())))
     }
 
     fn exchange<'a>(&'a self, node: &'a NodeName, exchange: Exchange) -> BoxFuture<'a, Result<Vec<u8>>> {

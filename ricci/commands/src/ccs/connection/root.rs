@@ -62,7 +62,7 @@ impl Root {
         let own = own.or_else(|| conf.nodes.iter().find(|node| is_loopback(&node.name)));
         let node = own.ok_or("this machine is no node of its cluster.conf")?.name.clone();
         let identity = Identity::temporary().map_err(|fault| fault.text)?;
-        Ok(Self { identity, nodes: conf.nodes.into_iter().map(|node| node.name).collect(), node, key })
+        Ok(Self { identity, nodes: conf.machines().map(|node| node.name.clone()).collect(), node, key })
     }
 
     /// This node, as `-h` would name it.

@@ -1,6 +1,7 @@
 //! The host operations of `ccs`: compare the configuration, start and stop the cluster, list fence
 //! agents. A failure on one host does not stop the others.
 
+pub(super) mod future_members;
 mod power_off;
 mod sync;
 
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 use management::wire::api::{
     AgentSummary, HostOperationKind, NodeReport, Secret, SecretNames, StartCluster, StopCluster,
 };
+use model::conf::cluster::voter;
 use model::conf::secrets::sealed;
 use model::conf::services::start_guards;
 use model::conf::{Document, Edit, agent_validation, apply, digest};
@@ -43,10 +45,11 @@ impl<'a> Hosts<'a> {
         Self { home, credentials, use_alt: options.use_alt, despite_agents: options.despite_agents }
     }
 
-    /// The nodes of a cluster.conf. If the host on the command line has a port, all nodes use that port.
+    /// The nodes of a cluster.conf, then its voter. If the host on the command line has a port, all use that port.
     pub(super) fn nodes(&self, text: &str, near: Option<&str>) -> Vec<String> {
         let (document, _) = Document::parse(text);
-        let nodes = document.select("/cluster/clusternodes/clusternode");
+        let mut nodes = document.select("/cluster/clusternodes/clusternode");
+        nodes.sort_by_key(|node| voter::is_voter(&document, *node));
         let alternative = |node| document.attribute(document.child(node, "altname").filter(|_| self.use_alt)?, "name");
         let names = nodes.into_iter().filter_map(|node| alternative(node).or(document.attribute(node, "name")));
         let port = near.and_then(|near| near.rsplit_once(':')).map(|(_, port)| port);
@@ -57,6 +60,13 @@ impl<'a> Hosts<'a> {
                 None => name.to_owned(),
             })
             .collect()
+    }
+
+    /// Like `nodes`, without the voter.
+    fn holders_of_secrets(&self, text: &str, near: &str) -> Vec<String> {
+        let mut hosts = self.nodes(text, Some(near));
+        hosts.truncate(voter::node_elements(&Document::parse(text).0).len());
+        hosts
     }
 
     pub(super) fn open(&self, host: &str) -> Result<NodeConnection, CcsError> {
@@ -80,7 +90,7 @@ impl<'a> Hosts<'a> {
         if secrets.is_empty() {
             return Ok(0);
         }
-        each(&self.nodes(&conf.text, Some(&from.address)), |host| {
+        each(&self.holders_of_secrets(&conf.text, &from.address), |host| {
             let opened;
             let remote = if host == &from.address {
                 from

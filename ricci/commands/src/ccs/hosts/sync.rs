@@ -92,7 +92,9 @@ impl Hosts<'_> {
     ) -> Result<(), CcsError> {
         let document = Document::parse(source.text).0;
         let wanted = digest(source.text);
-        if let Some(from) = source.host.filter(|_| !sealed::references(&document).is_empty()) {
+        let holds_secrets =
+            |from: &&NodeConnection| self.holders_of_secrets(source.text, &from.address).contains(&to.address);
+        if let Some(from) = source.host.filter(|_| !sealed::references(&document).is_empty()).filter(holds_secrets) {
             Self::hand_on_secrets(from, to, source.text)?;
         }
         if let Some(from) = source.host.filter(|_| !document.select("/cluster/qdevice").is_empty()) {

@@ -62,6 +62,7 @@ const COMMANDS: &[(&str, Command, bool)] = &[
     ("runfencetest", test_fencing, true),
     ("setbackup", backups::set, true),
     ("setpassword", super::databases::set_password, false),
+    ("setvoter", super::voter::set, true),
     ("setwitness", witness::set, false),
     ("syncfiles", super::service_files::sync, true),
     ("take-over", take_over::take_over, true),
@@ -113,7 +114,7 @@ fn destroy(options: &Options, host: NodeConnection, words: &[String]) -> Result<
         return Err(CcsError::new(format!("{} belongs to the cluster {own}, not to {name}", host.host)));
     }
     let nodes = Nodes::of_text(options, host, &conf.text)?;
-    start(options, &nodes, DestroyCluster { name: own, nodes: nodes.names() }, None)
+    start(options, &nodes, DestroyCluster { name: own, nodes: nodes.machine_names() }, None)
 }
 
 fn add_database(options: &Options, host: NodeConnection, words: &[String]) -> Result<String, CcsError> {
@@ -219,7 +220,7 @@ fn rehearse(options: &Options, host: NodeConnection, words: &[String]) -> Result
 }
 
 /// Refuses at once what cannot begin now and would not wait in line.
-fn admit_and_start(options: &Options, nodes: &Nodes, plan: Plan) -> Result<String, CcsError> {
+pub(super) fn admit_and_start(options: &Options, nodes: &Nodes, plan: Plan) -> Result<String, CcsError> {
     admit(nodes, &plan)?;
     start(options, nodes, plan, None)
 }

@@ -29,7 +29,7 @@ pub(in crate::ccs) fn run(options: &Options) -> Result<String, CcsError> {
     // A draft is not active yet.
     let Ok(source) = Target::Host(host.clone()).read_without_draft() else { return edit() };
     let loaded = load(&source.text);
-    let Some(conf) = loaded.conf.as_ref().filter(|conf| conf.node(&node).is_some() && !loaded.has_errors()) else {
+    let Some(conf) = loaded.conf.as_ref().filter(|conf| conf.machine(&node).is_some() && !loaded.has_errors()) else {
         return edit();
     };
     let nodes = Nodes::of_text(options, host, &source.text)?;

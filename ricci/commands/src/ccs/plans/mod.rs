@@ -15,4 +15,5 @@ mod service_files;
 mod storage;
 mod storage_plan;
 mod take_over;
+pub(super) mod voter;
 pub(super) mod witness;

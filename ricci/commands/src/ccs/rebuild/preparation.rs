@@ -17,13 +17,14 @@ pub(super) fn prepare(source: &RebuildSource, target: &TargetNode) -> Result<(),
     let archive = &source.archive;
     source.step(remote, RebuildAction::Begin)?;
     remote.fetch(calls::PUT_COROSYNC_KEY, &archive.corosync_key)?;
-    if let Some(key) = &archive.fence_key {
+    let is_node = source.conf.voter_name() != Some(&target.name);
+    if let Some(key) = archive.fence_key.as_ref().filter(|_| is_node) {
         remote.fetch(calls::PUT_FENCE_KEY, key)?;
     }
     if let Some(certificate) = archive.witness.as_ref().filter(|_| source.conf.qdevice.is_some()) {
         remote.fetch(calls::PUT_WITNESS_CERTIFICATE, certificate)?;
     }
-    for (name, secret) in &archive.secrets {
+    for (name, secret) in archive.secrets.iter().filter(|_| is_node) {
         remote.fetch(calls::PUT_SECRET.of(name), secret)?;
     }
     put_offline(remote, &source.text)?;

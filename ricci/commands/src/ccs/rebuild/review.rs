@@ -20,7 +20,7 @@ use crate::ccs::command_line::options::Options;
 use crate::ccs::connection::cluster::Nodes;
 use crate::ccs::connection::remote::NodeConnection;
 use crate::ccs::fault::{CcsError, warn};
-use crate::ccs::setup::review::{connect, refuse};
+use crate::ccs::hosts::future_members::{connect, refuse};
 use crate::ccs::wording;
 
 /// A node of the rebuilt cluster.
@@ -61,17 +61,18 @@ impl TargetNode {
 impl Review {
     pub(super) fn of(options: &Options, source: &RebuildSource) -> Result<Self, CcsError> {
         let conf = &source.conf;
-        let names = Vec::from_iter(conf.nodes.iter().map(|node| node.name.clone()));
-        let mut found = Vec::from_iter(conf.nodes.iter().zip(connect(options, &conf.name, &names)?));
-        found.sort_by_key(|(_, (_, it))| {
-            std::cmp::Reverse((it.rgmanager.running, it.conf.as_ref().map(|it| it.version)))
+        let names = Vec::from_iter(conf.machines().map(|node| node.name.clone()));
+        let mut found = Vec::from_iter(conf.machines().zip(connect(options, &conf.name, &names)?));
+        found.sort_by_key(|(node, (_, it))| {
+            std::cmp::Reverse((!conf.is_voter(node.id), it.rgmanager.running, it.conf.as_ref().map(|it| it.version)))
         });
         let mut targets = Vec::new();
         let mut problems = Problems::default();
         for (node, (remote, report)) in found {
             let state = remote.fetch(calls::REBUILD, &())?;
             problems.errors.extend(occupation(node, &report, state.id.as_deref(), source));
-            let services = conf.services.iter().filter(|service| is_allowed(conf, service, node.id));
+            let services =
+                conf.services.iter().filter(|service| !conf.is_voter(node.id) && is_allowed(conf, service, node.id));
             targets.push(TargetNode {
                 name: node.name.clone(),
                 remote,
@@ -83,8 +84,7 @@ impl Review {
         refuse(std::mem::take(&mut problems.errors))?;
         let host = targets.first().ok_or_else(|| CcsError::new("cluster.conf has no nodes"))?.remote.clone();
         let addresses = targets.iter().map(|it| (it.name.clone(), it.remote.address.clone())).collect();
-        let mut nodes = Nodes::open(options, host, addresses)?.without_draft()?;
-        nodes.cluster = Some(conf.name.clone());
+        let nodes = Nodes::open(options, host, addresses)?.without_draft()?.of_cluster(conf);
         let copies = find_copies(source, &targets, &mut problems)?;
         let review = Self { targets, nodes, copies };
         for target in review.targets.iter().filter(|target| !target.is_prepared) {

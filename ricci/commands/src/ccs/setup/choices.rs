@@ -42,7 +42,7 @@ impl Machines {
             let nodes = wording::list(&self.without_watchdog);
             return Err(format!("no usable watchdog was found on {nodes}; see --addwatchdog in ccs(8)"));
         }
-        let witness = if watchdog::allows_two_quorums(conf) { " witness=HOST" } else { "" };
+        let witness = if watchdog::allows_two_quorums(conf) { " voter=HOST" } else { "" };
         let may_pause = !self.known.guests.is_empty() && !conf.has_hypervisors();
         let consent = if may_pause { " softdog_in_vm=1 (a paused node can then run services twice)" } else { "" };
         Ok(format!("watchdog=1{witness}{consent}"))
@@ -134,7 +134,7 @@ mod tests {
         let pair = plain.missing_fencing(&conf("a,b", &[])).unwrap();
         let expected = [
             "    a fence device: agent=AGENT ip=ADDRESS,... username=USER",
-            "    the watchdog: watchdog=1 witness=HOST",
+            "    the watchdog: watchdog=1 voter=HOST",
             "    no fencing, for services without shared data: fencing=none",
         ];
         assert_eq!(Vec::from_iter(pair.lines().skip(1)), expected);

@@ -16,7 +16,8 @@ use crate::ccs::command_line::options::attributes;
 use crate::ccs::fault::CcsError;
 use crate::command_line::similar_names::suggestion;
 
-const OWN_OPTIONS: [&str; 7] = ["nodes", "agent", "watchdog", SOFTDOG_IN_VM, "witness", "certificate", "fencing"];
+const OWN_OPTIONS: [&str; 8] =
+    ["nodes", "agent", "watchdog", SOFTDOG_IN_VM, "voter", "witness", "certificate", "fencing"];
 /// Devices usually answer within a second or two.
 const SLOW_QUERY: Duration = Duration::from_secs(5);
 
@@ -28,6 +29,7 @@ pub(super) struct ClusterSpec {
     pub(super) watchdog: bool,
     /// `softdog_in_vm=1`.
     pub(super) accepts_pauses: bool,
+    pub(super) voter: Option<NodeName>,
     pub(super) witness: Option<String>,
     pub(super) certificate: Option<String>,
     /// `fencing=none`.
@@ -58,7 +60,7 @@ impl ClusterSpec {
                 return Err(CcsError::usage(format!("{key}= is given twice")));
             }
         }
-        let [nodes, agent, watchdog, accepts_pauses, witness, certificate, fencing] =
+        let [nodes, agent, watchdog, accepts_pauses, voter, witness, certificate, fencing] =
             OWN_OPTIONS.map(|name| given.remove(name));
         let nodes = nodes.ok_or_else(|| CcsError::usage("nodes= is missing; list the nodes as nodes=NODE,NODE"))?;
         let nodes: Vec<NodeName> = list("nodes", &nodes)?.into_iter().map(NodeName::from).collect();
@@ -69,6 +71,13 @@ impl ClusterSpec {
         let accepts_pauses = switch(SOFTDOG_IN_VM, accepts_pauses)?;
         if accepts_pauses && !watchdog {
             return Err(CcsError::usage("softdog_in_vm= requires watchdog=1"));
+        }
+        let voter = voter.map(|name| NodeName::from(name.trim()));
+        if let Some(voter) = voter.as_ref().filter(|voter| nodes.contains(voter)) {
+            return Err(CcsError::usage(format!("{voter} cannot be both a node and the voter")));
+        }
+        if voter.is_some() && witness.is_some() {
+            return Err(CcsError::usage("voter= excludes witness=; leave one of them out"));
         }
         if certificate.is_some() && witness.is_none() {
             return Err(CcsError::usage("certificate= requires witness=HOST"));
@@ -85,7 +94,17 @@ impl ClusterSpec {
             (None, Some(key)) => return Err(CcsError::usage(format!("{key}= requires agent=, such as fence_ipmilan"))),
             (None, None) => Vec::new(),
         };
-        Ok(Self { name: name.clone(), nodes, devices, watchdog, accepts_pauses, witness, certificate, without_fencing })
+        Ok(Self {
+            name: name.clone(),
+            nodes,
+            devices,
+            watchdog,
+            accepts_pauses,
+            voter,
+            witness,
+            certificate,
+            without_fencing,
+        })
     }
 
     /// Where the wanted fencing does not suit what a node has. `has_watchdogs`: cluster.conf has their settings already.
@@ -304,6 +323,8 @@ pub(super) mod tests {
             ("c nodes=a,b fencing=0", "fencing= must be none"),
             ("c nodes=a,b fencing=none watchdog=1", "excludes agent= and watchdog=1"),
             ("c nodes=a,b fencing=none agent=fence_xvm plug=a,b", "excludes agent= and watchdog=1"),
+            ("c nodes=a,b voter=b", "both a node and the voter"),
+            ("c nodes=a,b voter=p witness=w", "excludes witness="),
             ("c nodes=a,b certificate=f", "requires witness="),
             ("c nodes=a,b ip=x,y", "ip= requires agent="),
             ("c nodes=a,b agent=fence_scsi", "not known to switch power"),

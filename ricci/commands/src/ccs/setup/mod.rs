@@ -4,7 +4,7 @@
 mod choices;
 mod guests;
 mod input;
-pub(super) mod review;
+mod review;
 
 use management::health::ProblemKind;
 use management::health::diagnosis::Cause;
@@ -23,7 +23,7 @@ use super::connection::remote::{NodeConnection, ask_password, block_on};
 use super::connection::target::{Target, WriteOptions, put_to_host};
 use super::fault::{CcsError, warn};
 use super::hosts::{extract_secrets, store_secrets};
-use super::plans::witness;
+use super::plans::{voter, witness};
 use super::tasks::list;
 use super::tasks::run::start;
 use super::wording;
@@ -84,6 +84,9 @@ fn carry_out(options: &Options, wanted: &ClusterSpec, review: &Review) -> Result
         let words: Vec<String> = [host.clone()].into_iter().chain(certificate).collect();
         print(&witness::set(options, nodes.host.clone(), &words)?);
     }
+    if let Some(name) = &review.voter {
+        print(&voter::set(options, nodes.host.clone(), &[name.to_string()])?);
+    }
     let mut target = Target::Host(nodes.host.clone());
     let source = target.read_without_draft()?;
     let present = Document::parse(&source.text).0;
@@ -134,7 +137,8 @@ fn summary(wanted: &ClusterSpec, Review { nodes, machines, remotes, .. }: &Revie
     let members = wording::list(conf.nodes.iter().map(|node| &node.name).filter(|name| view.is_member(name)));
     let limit =
         if without_fencing { " It has no fencing: only services with require_fencing=0 fail over." } else { "" };
-    let state = format!("The cluster {} is running on {members}.{limit}", conf.name);
+    let voter = conf.voter_name().map(|name| format!(", with the voter {name}")).unwrap_or_default();
+    let state = format!("The cluster {} is running on {members}{voter}.{limit}", conf.name);
     let missing = wording::bullets("missing", &missing.into_iter().map(Into::into).collect::<Vec<_>>());
     match view.live() {
         None => Err(CcsError::new("no cluster member responded; find the cause on a node with: clustat --diagnose")),

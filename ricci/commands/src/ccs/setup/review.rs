@@ -1,13 +1,11 @@
 //! What `ccs --setup` finds on the nodes, and what it would change. Changes nothing but the pairing.
 
-use management::health::diagnosis::firewall::advice_for_ricci;
 use management::setup::platforms::NodePlatform;
 use management::setup::{fencing, guest_token, witness};
-use management::wire::api::NodeReport;
 use model::conf::changes::declared;
 use model::conf::cluster::fence_token::GUEST_TOKEN_MS;
 use model::conf::cluster::without_fencing::set_token;
-use model::conf::cluster::{unsafe_fencing, watchdog};
+use model::conf::cluster::{unsafe_fencing, voter, watchdog};
 use model::conf::edit::apply_all;
 use model::conf::services::without_fencing::SHORT_TOKEN_MS;
 use model::conf::types::{Conf, Node};
@@ -25,6 +23,7 @@ use crate::ccs::connection::cluster::Nodes;
 use crate::ccs::connection::remote::{NodeConnection, block_on};
 use crate::ccs::connection::target::{Target, host_conf};
 use crate::ccs::fault::CcsError;
+use crate::ccs::hosts::future_members::{connect, refuse};
 use crate::ccs::wording;
 
 /// For the watchdog of a virtual machine.
@@ -41,6 +40,8 @@ pub(super) struct Review {
     pub(super) stopped: Vec<NodeName>,
     /// The witness, if the cluster lacks it.
     pub(super) witness: Option<String>,
+    /// The voter, if the cluster lacks it or it does not run.
+    pub(super) voter: Option<NodeName>,
     pub(super) machines: Machines,
     pub(super) warning: Option<String>,
     changes_fencing: bool,
@@ -57,7 +58,9 @@ impl Review {
         }
         let empty = empty.print();
         checked(&empty, &[])?;
-        let mut found = connect(options, &wanted.name, &wanted.nodes)?;
+        let all = Vec::from_iter(wanted.nodes.iter().chain(&wanted.voter).cloned());
+        let mut found = connect(options, &wanted.name, &all)?;
+        let is_voter_stopped = found.split_off(wanted.nodes.len()).iter().any(|(_, report)| !report.rgmanager.running);
         let stopped = found.iter().filter(|(_, report)| !report.rgmanager.running);
         let stopped = stopped.map(|(remote, _)| remote.host.as_str().into()).collect();
         found.sort_by_key(|(_, it)| std::cmp::Reverse((it.rgmanager.running, it.conf.as_ref().map(|it| it.version))));
@@ -73,7 +76,9 @@ impl Review {
         let witness = new_witness(wanted, &conf)?;
         let witness_edit = witness.as_deref().and_then(|host| witness::edit(&conf, Some(host)));
         let document = Document::parse(text).0;
-        let edits: Vec<Edit> = witness_edit.into_iter().chain(fencing_edits(wanted, &document, None)).collect();
+        let new_voter = wanted.voter.iter().filter(|_| conf.voter.is_none());
+        let third_vote = witness_edit.into_iter().chain(new_voter.flat_map(|name| voter::add(&conf, name, None)));
+        let edits: Vec<Edit> = third_vote.chain(fencing_edits(wanted, &document, None)).collect();
         let planned = checked(text, &edits)?;
         let mut machines = Vec::new();
         for remote in &remotes {
@@ -111,6 +116,7 @@ impl Review {
             first_version: present.is_none().then_some(empty),
             stopped,
             witness,
+            voter: wanted.voter.clone().filter(|_| is_voter_stopped || conf.voter.is_none()),
             machines,
             warning,
             changes_fencing: next.is_some(),
@@ -128,6 +134,7 @@ impl Review {
             lines.push(format!("start it on {}, and enable it at boot", wording::list(&self.stopped)));
         }
         lines.extend(self.witness.iter().map(|host| format!("make {host} its witness")));
+        lines.extend(self.voter.iter().map(|host| format!("make {host} its voter")));
         for device in wanted.devices.iter().filter(|_| self.changes_fencing) {
             let at = device.attributes.get("ip").map(|ip| format!(" at {ip}")).unwrap_or_default();
             lines.extend(device.nodes.iter().map(|(node, own)| {
@@ -156,73 +163,16 @@ fn token_change(present: &Conf, mut next: Conf) -> Option<String> {
     ))
 }
 
-pub(in crate::ccs) fn refuse(problems: Vec<String>) -> Result<(), CcsError> {
-    if problems.is_empty() {
-        return Ok(());
-    }
-    Err(Failure::Refused(problems.into_iter().map(Into::into).collect()).into())
-}
-
 /// The errors name no line, because the user has written no file.
 fn checked(text: &str, edits: &[Edit]) -> procedures::Result<Conf> {
     check_edits(text, edits).map_err(|failure| {
         let Failure::Findings(findings) = failure else { return failure };
         let errors = findings.iter().filter(|it| it.severity == Severity::Error).map(|it| match it.rule.as_str() {
-            "watchdog-two-quorums" => format!("{}; add witness=HOST or a third node", it.text),
+            "watchdog-two-quorums" => format!("{}; add voter=HOST, witness=HOST or a third node", it.text),
             _ => format!("{}; {}", it.text, it.hint),
         });
         Failure::Refused(errors.map(Into::into).collect())
     })
-}
-
-/// Connects to the future nodes of the cluster `name`, in their order. Reports the problems of all of them together.
-pub(in crate::ccs) fn connect(
-    options: &Options,
-    name: &str,
-    nodes: &[NodeName],
-) -> Result<Vec<(NodeConnection, NodeReport)>, CcsError> {
-    let mut found = Vec::new();
-    let mut problems = Vec::new();
-    for node in nodes {
-        match NodeConnection::of(options, node.as_str())
-            .and_then(|remote| Ok((remote.fetch(calls::NODE, &())?, remote)))
-        {
-            Ok((report, remote)) => {
-                problems.extend(unsuitable(node, &report, name, &found));
-                found.push((remote, report));
-            }
-            Err(fault) if fault.is_wrong_password => {
-                problems.push(format!("{} To set it, run on {node}: passwd ricci", fault.text));
-            }
-            Err(fault) if fault.may_be_filtered => problems.push(format!("{}. {}", fault.text, advice_for_ricci(node))),
-            Err(fault) if fault.text.contains(node.as_str()) => problems.push(fault.text),
-            Err(fault) => problems.push(format!("{node}: {}", fault.text)),
-        }
-    }
-    refuse(problems).map(|()| found)
-}
-
-fn unsuitable(
-    node: &NodeName,
-    report: &NodeReport,
-    name: &str,
-    earlier: &[(NodeConnection, NodeReport)],
-) -> Option<String> {
-    let is_same_machine = |other: &NodeReport| other.boot_id == report.boot_id && other.hostname == report.hostname;
-    if let Some((remote, _)) = earlier.iter().find(|(_, other)| is_same_machine(other)) {
-        return Some(format!("{} and {node} are the same machine", remote.host));
-    }
-    if let Some(other) = report.other_cluster.as_ref().filter(|other| !other.packaged) {
-        if let Some(obstacle) = other.lasting_obstacle(node.as_str()) {
-            return Some(obstacle.to_string());
-        }
-        return Some(format!(
-            "{node} belongs to the corosync cluster {}; remove it from that cluster, or use --take-over",
-            other.name
-        ));
-    }
-    let other = &report.conf.as_ref().filter(|conf| conf.cluster != name)?.cluster;
-    Some(format!("{node} belongs to the cluster {other}; remove it from that cluster first"))
 }
 
 /// What the command would have to take away from an existing cluster.
@@ -230,6 +180,9 @@ fn conflicts(wanted: &ClusterSpec, conf: &Conf) -> Vec<String> {
     let present = wording::list(conf.nodes.iter().map(|node| &node.name));
     if present != wording::list(&wanted.nodes) {
         return vec![format!("{} has the nodes {present}; change them with --addnode and --rmnode", conf.name)];
+    }
+    if let Some(voter) = conf.voter_name().filter(|voter| wanted.voter.as_ref().is_some_and(|it| it != *voter)) {
+        return vec![format!("{} has the voter {voter}; remove it first with --rmnode", conf.name)];
     }
     if wanted.without_fencing && conf.has_fence_methods() {
         let name = &conf.name;

@@ -86,7 +86,7 @@ pub(in crate::ccs) fn find(
         if !nodes.names().iter().any(|name| conf.node(name).is_some()) {
             return Err(CcsError::new(format!("{} is not a node of the task {id}", nodes.host.host)));
         }
-        nodes.cluster = Some(conf.name);
+        nodes = nodes.of_cluster(&conf);
     }
     let copy = block_on(async { Ok(nodes.tasks(calls::TASK.of(id).optional()).await.pop()) })?;
     let saved = match (

@@ -62,13 +62,13 @@ pub(super) fn read(places: &NodePaths) -> Files {
         state: ConfFile::Usable(outline(&conf)),
         key: files.key,
         secrets_missing: missing.into_iter().map(str::to_owned).collect(),
-        nodes: conf.nodes.iter().map(|node| (node.name.clone(), known(&node.name))).collect(),
+        nodes: conf.machines().map(|node| (node.name.clone(), known(&node.name))).collect(),
         conf: Some(conf),
     }
 }
 
 fn outline(conf: &Conf) -> Outline {
-    let nodes = conf.nodes.iter().map(|node| OutlineNode { id: node.id, name: node.name.clone() });
+    let nodes = conf.machines().map(|node| OutlineNode { id: node.id, name: node.name.clone() });
     let own_port = conf.totem.links.iter().find(|link| link.number == 0).and_then(|link| link.port);
     Outline {
         cluster: conf.name.clone(),

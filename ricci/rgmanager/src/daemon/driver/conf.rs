@@ -75,10 +75,13 @@ impl Driver {
         self.conf.record_due = None;
         let Some(conf) = model::conf::load_view(&text.text) else { return };
         let conf = Arc::new(conf);
+        // The voter shows what the members have found, too.
+        self.evidence.follow(&conf);
+        let conf =
+            if self.reported.node.is_some_and(|me| conf.is_voter(me)) { Arc::new(conf.for_voter()) } else { conf };
         self.watched.watch(&conf);
         self.alarms.follow(&conf);
         self.files.follow(&conf);
-        self.evidence.follow(&conf);
         self.client_checks.follow(&conf);
         self.addresses.follow(&conf);
         self.lost_addresses.follow(&conf);

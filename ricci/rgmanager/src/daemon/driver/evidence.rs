@@ -321,7 +321,7 @@ impl Driver {
     }
 
     fn begin_trial(&mut self) -> Option<()> {
-        if self.evidence.running.is_some() || !self.is_undisturbed() {
+        if self.evidence.running.is_some() || !self.is_undisturbed() || self.engine.is_voter() {
             return None;
         }
         let status = self.clients.feed.status();

@@ -296,7 +296,7 @@ impl Driver {
     }
 
     pub(super) fn name_of(&self, id: NodeId) -> NodeName {
-        let node = self.conf.model.as_ref().and_then(|conf| conf.node_by_id(id));
+        let node = self.conf.model.as_ref().and_then(|conf| conf.machine_by_id(id));
         node.map_or_else(|| NodeName(format!("node ID {id}")), |node| node.name.clone())
     }
 }

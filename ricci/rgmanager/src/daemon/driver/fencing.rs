@@ -214,6 +214,10 @@ impl Driver {
             drop(reply.send(Err("this node has no configuration yet".into())));
             return;
         };
+        if let Some(voter) = conf.voter_name().filter(|voter| self.engine.is_voter() || **voter == node) {
+            drop(reply.send(Err(format!("{voter} is the voter, which neither fences nor is fenced"))));
+            return;
+        }
         let Some(target) = conf.node(&node).cloned() else {
             drop(reply.send(Err(format!("{node} is not a node of this cluster"))));
             return;

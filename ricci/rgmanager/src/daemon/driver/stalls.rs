@@ -16,6 +16,7 @@ use super::fast_detection::QDEVICE_MS;
 use super::{BackgroundResult, COROSYNC_DEADLINE, Driver};
 use crate::alarms::{AlarmReport, AlarmSource, DeadLinks};
 use crate::membership::self_exclusion::{self, Withdrawal};
+use crate::options::Options;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// Members save a configuration within this time.
@@ -180,6 +181,9 @@ impl Driver {
     /// A ring that forms again with the same nodes, long after another node became reachable, is a failed merge. The
     /// side without quorum runs no services and gives way.
     fn withdraw_if_due(&mut self, conf: &Conf, local: &NodeName, (nodes, ring): (&[NodeLinks], &[NodeId])) {
+        if self.engine.should_stay_away(self.clock.now()) {
+            return self.withdraw(|_, now| Withdrawal::of_voter(local, nodes, now));
+        }
         if self.engine.expects_quorum() {
             self.stalls.outsider_since = None;
             return self_exclusion::reset(&self.options);
@@ -191,13 +195,19 @@ impl Driver {
         let since = *self.stalls.outsider_since.get_or_insert_with(Instant::now);
         let merge = Duration::from_millis(consensus_ms(conf) / 2);
         let has_failed = matches!(self.stalls.ring, Some((at, true)) if at.saturating_duration_since(since) >= merge);
+        if has_failed {
+            self.withdraw(|options, now| Withdrawal::new(options, local, (nodes, ring), now));
+        }
+    }
+
+    fn withdraw(&mut self, withdrawal: impl FnOnce(&Options, Time) -> Option<Withdrawal>) {
         // Only systemd would start corosync again.
         let may_withdraw = self.options.root == std::path::Path::new("/") && systemd::is_running();
-        if !has_failed || !may_withdraw || self.shutdown.leaving.is_some() {
+        if !may_withdraw || self.shutdown.leaving.is_some() {
             return;
         }
         if self.stalls.withdrawal.is_none() {
-            self.stalls.withdrawal = Withdrawal::new(&self.options, local, (nodes, ring), self.clock.now());
+            self.stalls.withdrawal = withdrawal(&self.options, self.clock.now());
             self.stalls.withdrawal.iter().for_each(|it| tracing::error!("{}. {}", it.alarm.cause, it.alarm.remedy));
         }
         self.tasks.spawn(async {

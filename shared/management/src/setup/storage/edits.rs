@@ -179,7 +179,7 @@ fn first_in(document: &Document, service: &ServiceName, mut resources: Vec<Resou
 }
 
 fn nodes(document: &Document) -> Vec<NodeName> {
-    let nodes = document.select("/cluster/clusternodes/clusternode").into_iter();
+    let nodes = model::conf::cluster::voter::node_elements(document).into_iter();
     nodes.filter_map(|node| document.attribute(node, "name")).map(NodeName::from).collect()
 }
 

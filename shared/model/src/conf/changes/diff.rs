@@ -57,6 +57,7 @@ pub fn diff(old: &Conf, new: &Conf) -> Vec<Change> {
     changes.compare("cluster", "name", &old.name, &new.name);
     diff_cluster(&mut changes, old, new);
     changes.list("node", &old.nodes, &new.nodes, |node| node.name.0.clone(), diff_node);
+    changes.list("voter", old.voter.as_slice(), new.voter.as_slice(), |node| node.name.0.clone(), diff_node);
     changes.list("fence device", &old.fence_devices, &new.fence_devices, |device| device.name.clone(), diff_device);
     changes.list("failover domain", &old.domains, &new.domains, |domain| domain.name.0.to_lowercase(), diff_domain);
     changes.list("resource", &old.resources, &new.resources, |one| format!("{}:{}", one.kind, one.name), diff_resource);

@@ -294,7 +294,7 @@ fn check_nodes_can_be_fenced(ctx: &mut Context<'_>) {
         return;
     }
     let is_mixed = conf.is_some_and(|conf| conf.services_without_fencing().next().is_some());
-    for node in ctx.document.select("/cluster/clusternodes/clusternode") {
+    for node in crate::conf::cluster::voter::node_elements(ctx.document) {
         let fence = ctx.document.child(node, "fence");
         if fence.and_then(|fence| ctx.document.child(fence, "method")).is_none() {
             let name = ctx.text(node, "name").unwrap_or_default();

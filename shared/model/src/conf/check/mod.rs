@@ -14,6 +14,7 @@ mod quorum;
 mod secrets;
 pub mod services;
 mod spelling;
+mod voter;
 mod watchdog;
 
 pub use fence_logins::check_new_fence_logins;
@@ -51,6 +52,7 @@ pub(super) fn check(document: &Document, reading: &LocatedConf) -> Vec<Finding> 
     let rooms = [
         cluster::RULES,
         quorum::RULES,
+        voter::RULES,
         logging::RULES,
         fencing::RULES,
         fence_methods::RULES,
@@ -107,6 +109,7 @@ pub fn check_successor(old: &Conf, new: &LoadedConf) -> Vec<Finding> {
     }
     findings.extend(check_new_tags(Some(old), new));
     findings.extend(check_restores(old, new));
+    findings.extend(voter::check_role_change(old, new));
     findings.extend(services::overlap::check_changes(old, new));
     findings.extend(check_new_fence_logins(Some(old), new));
     findings

@@ -129,7 +129,7 @@ pub fn detection_ms(conf: &Conf) -> u64 {
 pub fn consensus_ms(conf: &Conf) -> u64 {
     let Totem { token_ms, consensus_ms, join_ms, .. } = conf.totem;
     let long = token_ms.saturating_mul(6) / 5;
-    if conf.nodes.len() != 2 || conf.qdevice.is_some() {
+    if conf.machines().count() != 2 || conf.qdevice.is_some() {
         return consensus_ms.unwrap_or_default().max(long);
     }
     // corosync rejects a consensus timeout shorter than the join timeout.
@@ -157,7 +157,7 @@ fn render_totem(text: &mut String, conf: &Conf, options: &RenderOptions) {
     {
         let _ = writeln!(text, "    token_retransmits_before_loss_const: {retransmits}");
     }
-    let links = conf.nodes.iter().map(|node| addresses(node, options).len()).min().unwrap_or(1);
+    let links = conf.machines().map(|node| addresses(node, options).len()).min().unwrap_or(1);
     if links > 1 {
         let _ = writeln!(text, "    link_mode: {}", conf.totem.link_mode.name());
     }
@@ -212,9 +212,9 @@ fn render_link(text: &mut String, conf: &Conf, number: u32, links: usize) {
 }
 
 fn render_nodes(text: &mut String, conf: &Conf, options: &RenderOptions) {
-    let links = conf.nodes.iter().map(|node| addresses(node, options).len()).min().unwrap_or(1);
+    let links = conf.machines().map(|node| addresses(node, options).len()).min().unwrap_or(1);
     text.push_str("nodelist {\n");
-    for node in &conf.nodes {
+    for node in conf.machines() {
         text.push_str("    node {\n");
         if let Some((_, hostname)) = options.local_hostname.as_ref().filter(|(local, _)| *local == node.name) {
             render_setting(text, "        ", "name", hostname);

@@ -10,5 +10,6 @@ pub mod logging;
 pub mod network_work;
 pub mod qdevice;
 pub mod unsafe_fencing;
+pub mod voter;
 pub mod watchdog;
 pub mod without_fencing;

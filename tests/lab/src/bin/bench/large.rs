@@ -174,6 +174,7 @@ fn status() -> ClusterStatus {
         nodes: (1..=NODES).map(node).collect(),
         services: (1..=SERVICES).map(service).collect(),
         protocol: None,
+        voter: None,
         waits_for_fencing_of: Vec::new(),
         evidence: None,
     }

@@ -16,7 +16,7 @@ use crate::repo::configuration::versions::StoredConf;
 
 /// Why restoring the version `old` cannot undo the changes up to `now`.
 pub fn restore_obstacle(now: &Conf, old: &Conf) -> Option<Text> {
-    let nodes = |conf: &Conf| BTreeSet::from_iter(conf.nodes.iter().map(|node| node.name.clone()));
+    let nodes = |conf: &Conf| BTreeSet::from_iter(conf.machines().map(|node| node.name.clone()));
     if nodes(now) != nodes(old) {
         return Some("This version has other nodes. Add or delete nodes on the Nodes page first.".into());
     }

@@ -20,7 +20,7 @@ pub(super) const CLUSTER: Topic = Topic {
             .examples(&[
                 "prod nodes=node1,node2 agent=fence_ipmilan ip=192.0.2.11,192.0.2.12 username=admin",
                 "prod nodes=node1,node2 agent=fence_pve ip=pve1 plug=101,102 username=fence@pve",
-                "prod nodes=node1,node2 watchdog=1 witness=host3",
+                "prod nodes=node1,node2 watchdog=1 voter=pi",
                 "prod nodes=node1,node2 fencing=none",
             ]),
         long_value("createcluster", "NAME", NOTHING, "create a new configuration")
@@ -74,7 +74,7 @@ pub(super) const CLUSTER: Topic = Topic {
 
 pub(super) const NODES: Topic = Topic {
     name: "nodes",
-    title: "Nodes and the witness",
+    title: "Nodes, the voter and the witness",
     about: "",
     options: &[
         long("lsnodes", "list the nodes"),
@@ -105,6 +105,14 @@ pub(super) const NODES: Topic = Topic {
         long_value("rmalt", "NODE", NODE, "remove the second address of a node")
             .then("ALTNAME")
             .examples(&["node1 node1-b"]),
+        long_value("setvoter", "HOST", NOTHING, "add a member that votes and runs no services")
+            .then("[OPTIONS]")
+            .about(
+                "The machine needs the same packages as a node, but no fence device and no watchdog. All nodes must \
+                 be online; services keep running. The voter replaces a witness. Remove it with --rmnode.",
+            )
+            .keys(Keys::Only(&[SETVOTER]))
+            .examples(&["pi"]),
         long_value("setwitness", "HOST", NOTHING, "make a machine outside the cluster its quorum device")
             .then("[OPTIONS]")
             .about(
@@ -178,7 +186,7 @@ pub(super) const FENCING: Topic = Topic {
             .examples(&["san node1"]),
         long("addwatchdog", "make the watchdog the last fence method of every node")
             .then("[OPTIONS]")
-            .about("Two nodes need a witness for this.")
+            .about("Two nodes need a voter or a witness for this.")
             .keys(Keys::Open(ADDWATCHDOG))
             .examples(&["timeout=10"]),
         long("rmwatchdog", "remove the watchdog from the fence methods"),
@@ -251,12 +259,16 @@ const SETUP: &[Key] = &[
     key("plug", "PLUG,...", "The outlet or guest of each node. Without it, the guests are listed."),
     key("username", "USER", "The login of the fence device."),
     key("password", "PASSWORD", "It is stored outside of cluster.conf.").by_default("ccs asks"),
-    key("watchdog", "1|0", "Make the watchdog the last fence method. Two nodes need a witness.").by_default("0"),
+    key("watchdog", "1|0", "Make the watchdog the last fence method. Two nodes need a voter or a witness.")
+        .by_default("0"),
     key("softdog_in_vm", "1|0", "As for --addwatchdog.").by_default("0"),
+    key("voter", "HOST", "A third machine that votes and runs no services."),
     key("witness", "HOST", "A machine outside the cluster with the package cluster-witness."),
     key("certificate", "FILE", "As for --setwitness."),
     key("fencing", "none", "Instead of agent and watchdog. Only services with require_fencing=0 fail over."),
 ];
+
+const SETVOTER: &[Key] = &[key("altname", "ADDRESS", "Its address on the second link, if the nodes have one.")];
 
 const SETWITNESS: &[Key] = &[key("certificate", "FILE", "From: cluster-witness certificate CLUSTER.")
     .by_default("ccs gets it with SSH, as root")];

@@ -1,0 +1,2 @@
+-- A voter runs no services, so most requests to the nodes of a cluster leave it out.
+ALTER TABLE nodes ADD COLUMN is_voter BOOLEAN NOT NULL DEFAULT FALSE;
