@@ -470,8 +470,11 @@ impl Engine {
         }
         self.note_partings(&gone);
         let view_tag = self.view_tag;
+        let is_voter = self.is_voter;
         self.fold(out, |state, conf, folded| {
             state.fold_membership(now, conf, view_tag, &gone, folded);
+            // corosync reports one node at a time, so the voter cannot tell yet whether it is the one that is cut off.
+            folded.facts.retain(|_| !is_voter);
         });
         self.joining.histories_open |= !joined.is_empty();
         if self.joining.histories_open || self.joined.is_none() {

@@ -56,6 +56,7 @@ fn cluster(state: ServiceState, owner: Option<NodeId>) -> ReplicatedState {
         intents_changed: 0,
         formed_at: Time(0),
         conf: conf(1, "one"),
+        voter: None,
         members: [N1, N2, N3].into_iter().map(|node| (node, member())).collect(),
         lost: BTreeMap::new(),
         services: BTreeMap::from([(web(), record(state, owner))]).into(),

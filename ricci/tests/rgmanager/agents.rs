@@ -107,6 +107,7 @@ fn spec(operation: Operation) -> RunSpec {
         lingering_ms: None,
         forwarding: None,
         served_addresses: Vec::new(),
+        probed_with: Vec::new(),
         announces_once: false,
         allows_leftovers: false,
         action: None,

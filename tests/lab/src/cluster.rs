@@ -65,6 +65,8 @@ pub struct ClusterOptions {
     pub fencing: Fencing,
     /// The console's machine is the quorum device, without certificates.
     pub witness: bool,
+    /// The last host is the voter.
+    pub voter: bool,
     /// Attributes of the fence device instance of a host, e.g. ` delay="2"`.
     pub fence_extra: Vec<String>,
     /// The attribute of the fence devices; `None`: they have the default, as those of users do.
@@ -98,6 +100,7 @@ impl ClusterOptions {
             rm: web_service(""),
             fencing: Fencing::Device,
             witness: false,
+            voter: false,
             fence_extra: vec![String::new(); hosts],
             power_wait_s: Some(0),
             watchdog_timeout_s: None,
@@ -109,6 +112,11 @@ impl ClusterOptions {
             daemons: Vec::new(),
             log_level: "info".to_owned(),
         }
+    }
+
+    /// The number of hosts that run services.
+    pub fn nodes(&self) -> usize {
+        self.hosts - usize::from(self.voter)
     }
 
     /// Marks the web server with this value of `__overlap`.
@@ -144,6 +152,12 @@ impl ClusterOptions {
         for host in 1..=self.hosts {
             let name = host_name(host);
             let altname = if self.two_links { format!("<altname name=\"{name}-r1\"/>") } else { String::new() };
+            if host > self.nodes() {
+                nodes += &format!(
+                    "    <clusternode name=\"{name}\" nodeid=\"{host}\" role=\"voter\">{altname}</clusternode>\n"
+                );
+                continue;
+            }
             let extra = self.fence_extra.get(host - 1).map_or("", String::as_str);
             let power = format!("<method name=\"power\"><device name=\"bmc-{name}\"{extra}/></method>");
             let watchdog = "<method name=\"watchdog\"><device name=\"watchdog\"/></method>";

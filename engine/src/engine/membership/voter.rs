@@ -53,8 +53,7 @@ impl Engine {
     }
 
     pub(in crate::engine) fn note_drop_out(&mut self, now: Time, left: &[(GroupMember, LeftReason)]) {
-        let lost = left.iter().filter(|(_, reason)| *reason == LeftReason::NodeDown).count();
-        if self.is_voter && lost > 1 && self.view.len() == 1 {
+        if self.is_voter && self.view.len() == 1 && left.iter().any(|(_, reason)| *reason == LeftReason::NodeDown) {
             self.drop_outs.0.push_back(now);
             self.drop_outs.0.drain(..self.drop_outs.0.len().saturating_sub(DROP_OUTS));
         }

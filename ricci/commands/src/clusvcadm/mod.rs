@@ -247,6 +247,9 @@ fn find_member(status: &ClusterStatus, name: &str) -> Result<NodeName, RequestEr
     if known().any(|one| one == name) {
         return Ok(NodeName::from(name));
     }
+    if status.voter.as_ref().is_some_and(|voter| voter.name.as_str() == name) {
+        return Err(RequestError(format!("{name} is the voter, which runs no services\nNothing was changed.")));
+    }
     let second = match closest(name, known()) {
         ClosestMatch::One(one) => format!("Closest match: '{one}'"),
         ClosestMatch::None => format!("No matches for '{name}' found"),

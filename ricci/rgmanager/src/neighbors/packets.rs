@@ -61,6 +61,11 @@ pub(crate) fn arp_announcement(own: HardwareAddress, address: Ipv4Addr) -> Vec<u
     arp_request(own, address, address)
 }
 
+/// Linux takes a reply for an announcement only if it names the same hardware address twice.
+pub(crate) fn gratuitous_reply(own: HardwareAddress, address: Ipv4Addr) -> Vec<u8> {
+    [&ARP_HEADER[..], &ARP_REPLY, &own.0, &address.octets(), &own.0, &address.octets()].concat()
+}
+
 pub(super) fn read_arp(packet: &[u8]) -> Option<Sighting> {
     let (operation, rest) = packet.strip_prefix(&ARP_HEADER)?.split_first_chunk::<2>()?;
     let (hardware, rest) = rest.split_first_chunk::<6>()?;

@@ -204,7 +204,7 @@ impl AgentsState {
             return spec.refused(code, output);
         }
         if let (Some(address), Some(ping)) = (spec.address_to_probe, &self.places.ping)
-            && probe::is_taken(ping, address, abort.clone()).await
+            && probe::is_taken_at_first_start(ping, (address, &spec.probed_with), &abort).await
         {
             let advice = "use an unused address, or remove it from the other machine";
             let output = format!("another machine already uses the address {address}; {advice}");
@@ -259,7 +259,7 @@ impl AgentsState {
             Box::pin(disconnect::end_hold(&spec)).await;
         }
         if spec.operation == Operation::Stop {
-            address::end_announcements(&spec).await;
+            address::end_announcements(&spec);
         }
         // The record does not exist if the run never reached its first step.
         let _ = std::fs::remove_file(self.record(spec.id));

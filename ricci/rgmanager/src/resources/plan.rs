@@ -57,6 +57,7 @@ pub(crate) fn plan(id: RunId, run: &Run, probing: bool, times: &Times) -> Result
         forwarding: None,
         served_addresses: Vec::new(),
         announces_once: false,
+        probed_with: Vec::new(),
         allows_leftovers: false,
         action: None,
         variables: if mapping::uses_crm_tools(resource) { crm_tools::variables() } else { Vec::new() },

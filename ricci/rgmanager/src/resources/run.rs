@@ -82,6 +82,8 @@ pub struct RunSpec {
     pub link_of: Option<IpAddr>,
     /// The agent is not run if another machine responds at this address.
     pub address_to_probe: Option<IpAddr>,
+    /// The other addresses of its service.
+    pub probed_with: Vec<IpAddr>,
     /// For a stop: the service is ready on the next node.
     pub hands_over: bool,
     /// For the stop of an address: its open connections may continue for this long.

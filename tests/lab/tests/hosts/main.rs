@@ -101,6 +101,7 @@ mod upgrade;
 mod upgrade_faults;
 mod upkeep;
 mod verdicts;
+mod voter;
 mod waking;
 mod watchdog;
 mod witness;

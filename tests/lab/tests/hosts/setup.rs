@@ -57,7 +57,7 @@ fn setup_reviews_first_and_adds_only_what_is_missing() {
         0,
         &["s for one query", "Try cipher=", "Only a power cycle"],
     );
-    setup(&format!("{pair} watchdog=1"), 1, &["nothing was changed", "add witness=HOST"]);
+    setup(&format!("{pair} watchdog=1"), 1, &["nothing was changed", "add voter=HOST"]);
     setup("prod nodes=node1,node1-r1", 1, &["node1 and node1-r1 are the same machine"]);
     setup(&format!("{fenced} --dry-run"), 0, &["- create the cluster prod", "- fence node2 with fence_ipmilan at"]);
     for host in [1, 2] {
@@ -67,7 +67,7 @@ fn setup_reviews_first_and_adds_only_what_is_missing() {
     setup(pair, 0, &["is running on node1,node2", "- Fencing of node1,node2", "fencing=none", "- A service"]);
     setup("other nodes=node1,node2", 1, &["node2 belongs to the cluster prod"]);
     setup("prod nodes=node1", 1, &["prod has the nodes node1,node2"]);
-    setup(&fenced, 0, &["--runfencetest node1,node2 powercycle", "watchdog=1 witness=HOST"]);
+    setup(&fenced, 0, &["--runfencetest node1,node2 powercycle", "watchdog=1 voter=HOST"]);
     let conf = sh(2, "cat /etc/cluster/cluster.conf");
     assert!(conf.contains("bmc-node1") && !conf.contains(BMC_PASSWORD), "{conf}");
     setup(&fenced, 0, &["No change."]);

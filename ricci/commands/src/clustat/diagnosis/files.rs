@@ -55,7 +55,8 @@ pub(super) fn read(places: &NodePaths) -> Files {
         return files;
     }
     let Some(conf) = loaded.conf else { return files };
-    let missing = Secrets::beside(&places.conf).missing(&loaded.document);
+    let is_voter = node::corosync::conf::is_voter(&conf, &places.corosync_dir);
+    let missing = if is_voter { Vec::new() } else { Secrets::beside(&places.conf).missing(&loaded.document) };
     let missing: BTreeSet<&str> = missing.iter().filter_map(|found| sealed::referred(&found.value)).collect();
     let known = |name: &NodeName| files.nodes.iter().find(|(node, _)| node == name).and_then(|(_, it)| it.clone());
     Files {

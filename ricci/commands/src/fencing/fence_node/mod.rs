@@ -151,6 +151,7 @@ fn node_name(job: &Job, conf: &Conf) -> Result<NodeName, String> {
 
 fn unknown_node(job: &Job, conf: &Conf, name: &NodeName) -> u8 {
     let hint = match closest(name.as_str(), conf.nodes.iter().map(|node| node.name.as_str())) {
+        _ if conf.voter_name() == Some(name) => "; it is the voter, which is never fenced".to_owned(),
         ClosestMatch::One(one) => format!("; did you mean '{one}'?"),
         ClosestMatch::None | ClosestMatch::Several => String::new(),
     };

@@ -90,6 +90,10 @@ impl Driver {
                 let skips_fencing = self.conf.model.as_ref().is_some_and(|conf| conf.skips_fencing(&run.service));
                 self.addresses.adapt_run(&mut spec, skips_fencing);
                 spec.allows_leftovers = self.servers.with_leftovers.contains(&run.service);
+                let service = self.conf.model.as_ref().and_then(|conf| conf.service(&run.service));
+                if let Some(service) = service.filter(|_| spec.address_to_probe.is_some()) {
+                    spec.probed_with = model::conf::services::addresses::addresses_of(service);
+                }
                 self.add_forwarding(&mut spec);
                 self.add_served_addresses(&mut spec);
                 self.agents.runs.start(spec);

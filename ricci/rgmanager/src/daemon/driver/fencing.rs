@@ -71,7 +71,7 @@ enum Step {
 
 impl Driver {
     pub(super) fn prepare_fencing(&mut self, late_ms: u64) {
-        if self.is_detecting() {
+        if self.is_detecting() || self.engine.is_voter() {
             return;
         }
         // A fencing in progress may be using the same device.

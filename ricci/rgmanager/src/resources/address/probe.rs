@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::Path;
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use engine::Operation;
 use machine::links;
@@ -31,6 +32,9 @@ const LINKS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum new addresses checked per configuration. Only generated files have more.
 const ADDRESSES_MAX: usize = 64;
 
+/// An address that has not answered counts as free for this long.
+const FREE_FOR: Duration = Duration::from_secs(10);
+
 /// Whether another machine responds at an address. Unresponsive or unreachable machines are not detected.
 pub(crate) async fn is_taken(ping: &Path, address: IpAddr, abort: CancellationToken) -> bool {
     // The address may have been added to this node manually.
@@ -39,6 +43,36 @@ pub(crate) async fn is_taken(ping: &Path, address: IpAddr, abort: CancellationTo
     }
     let ended = run(ping, &["-n", "-q", "-c", "1", "-w", "1"], address, abort).await;
     matches!(ended.how, Termination::Exited(0))
+}
+
+/// When these addresses were found free, before their turn to start.
+fn found_free() -> MutexGuard<'static, BTreeMap<IpAddr, Instant>> {
+    static FREE: Mutex<BTreeMap<IpAddr, Instant>> = Mutex::new(BTreeMap::new());
+    FREE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Like `is_taken`. A free address takes a second to find, so the other addresses of the service are pinged meanwhile.
+pub(crate) async fn is_taken_at_first_start(
+    ping: &Path,
+    (address, others): (IpAddr, &[IpAddr]),
+    abort: &CancellationToken,
+) -> bool {
+    if found_free().remove(&address).is_some_and(|at| at.elapsed() < FREE_FOR) {
+        return false;
+    }
+    let mut looks = JoinSet::new();
+    let later = others.iter().skip_while(|other| **other != address).skip(1);
+    for &other in later.take(ADDRESSES_MAX) {
+        let ping = ping.to_owned();
+        let abort = abort.clone();
+        looks.spawn(async move { (!is_taken(&ping, other, abort).await).then_some(other) });
+    }
+    let is_taken = is_taken(ping, address, abort.clone()).await;
+    if !is_taken {
+        let free = looks.join_all().await.into_iter().flatten().filter(|_| !abort.is_cancelled());
+        found_free().extend(free.map(|other| (other, Instant::now())));
+    }
+    is_taken
 }
 
 /// Pings the address. A machine whose firewall drops pings still answers the ARP request or neighbor solicitation that

@@ -100,7 +100,10 @@ pub(crate) fn measure(wanted: &FailoverOptions) -> Result<()> {
 fn boot(peer: Peer, hosts: usize, wanted: &FailoverOptions) -> Result<Vec<Column<'_>>> {
     if peer == Peer::Ours {
         let labs = wanted.releases.labs(hosts)?;
-        return labs.into_iter().map(|(name, lab)| Ok((name, ours::contender(lab, wanted)?))).collect();
+        let labs = labs.into_iter().map(|(name, lab)| (name, lab, false));
+        let with_voter = (hosts == 2).then(|| ("with a voter", LabOptions::hosts(3), true));
+        let column = |(name, lab, has_voter)| Ok((name, ours::contender(lab, has_voter, wanted)?));
+        return labs.chain(with_voter).map(column).collect();
     }
     if wanted.fault.contains(&Fault::Plug) {
         let column = |settings: &'static sbd::Settings| -> Result<Column<'_>> {

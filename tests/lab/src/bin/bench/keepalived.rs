@@ -20,6 +20,13 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// More than twice the time in which either manager detects a failure.
 const OBSERVED: Duration = Duration::from_secs(8);
 
+/// A backup waits for three and a half intervals, and a pause can begin just before an advertisement is due.
+const TUNED: &str = "  version 3\n  advert_int 0.25\n";
+
+/// The pauses that an owner must survive, in milliseconds, and how often each is tried.
+const PAUSES_MS: [u64; 6] = [400, 500, 600, 700, 800, 900];
+const PAUSE_TRIES: usize = 3;
+
 type Injection = fn(&Lab, usize) -> Result<SystemTime>;
 
 const FAILURES: [(&str, Injection); 4] = [
@@ -57,14 +64,14 @@ impl Pair {
         prepare: impl Fn(&Lab) -> Result<()>,
     ) -> Result<Self> {
         let mut options = clients.web_hosts(LabOptions::hosts(2).powered_off())?;
-        if manager == Peer::Keepalived {
+        if manager != Peer::Ours {
             options = options.enable("nginx.service").enable("keepalived.service");
         }
         let lab = Lab::create(options)?;
         for host in 1..=2 {
             lab.put(host, "/var/www/html/index.html", format!("{}\n", host_name(host)), 0o644)?;
-            if manager == Peer::Keepalived {
-                lab.put(host, "/etc/keepalived/keepalived.conf", keepalived_conf(host, heartbeat), 0o644)?;
+            if manager != Peer::Ours {
+                lab.put(host, "/etc/keepalived/keepalived.conf", keepalived_conf(host, heartbeat, manager), 0o644)?;
             }
         }
         lab.power_on_all()?;
@@ -76,7 +83,11 @@ impl Pair {
     }
 
     fn name(&self) -> &'static str {
-        if self.manager == Peer::Ours { "ours" } else { "keepalived" }
+        match self.manager {
+            Peer::Ours => "ours",
+            Peer::KeepalivedTuned => "keepalived, tuned",
+            _ => "keepalived",
+        }
     }
 
     fn holders(&self) -> Vec<usize> {
@@ -109,6 +120,26 @@ impl Pair {
         Ok((answer.ended.duration_since(failed)?.as_secs_f64(), figures))
     }
 
+    /// The longest of the pauses that the owner has survived every time: no other host has held the address.
+    fn patience_ms(&self) -> Result<u64> {
+        let mut survived = 0;
+        for pause_ms in PAUSES_MS {
+            for _ in 0..PAUSE_TRIES {
+                let owner = self.settle()?;
+                let watch = self.lab.watch_address(IpAddr::V4(*self.address.ip()));
+                self.lab.hang(owner)?;
+                std::thread::sleep(Duration::from_millis(pause_ms));
+                self.lab.restore(owner)?;
+                std::thread::sleep(Duration::from_secs(2));
+                if watch.history().iter().any(|span| span.host != owner) {
+                    return Ok(survived);
+                }
+            }
+            survived = pause_ms;
+        }
+        Ok(survived)
+    }
+
     fn holders_after(&self, inject: Injection) -> Result<usize> {
         inject(&self.lab, self.settle()?)?;
         std::thread::sleep(OBSERVED);
@@ -116,9 +147,10 @@ impl Pair {
     }
 }
 
-fn keepalived_conf(host: usize, heartbeat: Nic) -> String {
+fn keepalived_conf(host: usize, heartbeat: Nic, manager: Peer) -> String {
+    let tuning = if manager == Peer::KeepalivedTuned { TUNED } else { "" };
     format!(
-        "vrrp_instance web {{\n  interface {}\n  virtual_router_id 51\n  priority {}\n  virtual_ipaddress {{\n    \
+        "vrrp_instance web {{\n{tuning}  interface {}\n  virtual_router_id 51\n  priority {}\n  virtual_ipaddress {{\n    \
          {SERVICE_ADDRESS}/24 dev eth0\n  }}\n}}\n",
         heartbeat.device(),
         102 - host
@@ -146,7 +178,7 @@ pub(crate) use half_broken::measure as measure_half_broken;
 
 /// Both pairs run side by side and fail in turns, so that a change of the load affects them alike.
 pub(crate) fn measure(wanted: &Comparison) -> Result<()> {
-    let (runs, managers) = (wanted.runs, wanted.peers.among(&[Peer::Ours, Peer::Keepalived])?);
+    let (runs, managers) = (wanted.runs, wanted.peers.among(&[Peer::Ours, Peer::Keepalived, Peer::KeepalivedTuned])?);
     let boot = |heartbeat| -> Result<Vec<Pair>> {
         managers.iter().map(|&manager| Pair::boot(manager, heartbeat, &wanted.clients)).collect()
     };
@@ -169,6 +201,8 @@ pub(crate) fn measure(wanted: &Comparison) -> Result<()> {
         }
         print_row(title, outages.into_iter().map(spread));
     }
+    let patience = |pair: &Pair| Ok(format!("{} ms", pair.patience_ms()?));
+    print_row("longest pause survived, up to 900 ms", pairs.iter().map(patience).collect::<Result<Vec<_>>>()?);
     drop(pairs);
     clients.print();
 

@@ -23,9 +23,10 @@ const FAILOVER: Duration = Duration::from_secs(90);
 /// The host that loses power in a two-node cluster. Always the coordinator.
 const CUT_OF_TWO: usize = 1;
 
-pub(crate) fn contender(lab: LabOptions, wanted: &FailoverOptions) -> Result<Box<dyn Contender + '_>> {
+/// With `has_voter`, the last host is the voter.
+pub(crate) fn contender(lab: LabOptions, has_voter: bool, wanted: &FailoverOptions) -> Result<Box<dyn Contender + '_>> {
     let hosts = lab.hosts;
-    let mut options = ClusterOptions::web(hosts);
+    let mut options = ClusterOptions { voter: has_voter, ..ClusterOptions::web(hosts) };
     if wanted.always_ready {
         options = options.with_overlap("always");
     }
@@ -91,13 +92,16 @@ impl Contender for WebCluster<'_> {
 
 /// Waits until all hosts are members and the service responds on a suitable host. Returns that host.
 fn settled(cluster: &Cluster, poller: &HttpPoller) -> Result<usize> {
-    let all: Vec<usize> = (1..=cluster.options.hosts).collect();
+    let all: Vec<usize> = (1..=cluster.options.nodes()).collect();
     for &host in &all {
         cluster.wait_members(host, &all, FORMING)?;
     }
+    if cluster.options.voter {
+        lab::wait_for("the voter", FORMING, || cluster.status(1)?.voter?.boot_id)?;
+    }
     cluster.wait_state(1, "web", ServiceState::Started, FORMING)?;
     let mut owner = cluster.owner(1, "web").context("a started service has an owner")?;
-    if cluster.options.hosts == 2 && owner != CUT_OF_TWO {
+    if cluster.options.nodes() == 2 && owner != CUT_OF_TWO {
         cluster.lab.sh_ok(Endpoint::Host(owner), &format!("clusvcadm -r web -m {}", host_name(CUT_OF_TWO)))?;
         owner = CUT_OF_TWO;
         cluster.wait_state(1, "web", ServiceState::Started, FORMING)?;
@@ -116,7 +120,7 @@ fn cut(
 ) -> Result<Failover> {
     let name = host_name(owner);
     let moment = fault.inject(&cluster.lab, owner)?;
-    let survivors: Vec<usize> = (1..=cluster.options.hosts).filter(|&host| host != owner).collect();
+    let survivors: Vec<usize> = (1..=cluster.options.nodes()).filter(|&host| host != owner).collect();
     let answer = poller
         .wait_page(moment, FAILOVER, |page| page != name)
         .with_context(|| survivors.iter().map(|&host| cluster.log(host)).collect::<String>())?;

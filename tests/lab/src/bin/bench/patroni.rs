@@ -1,4 +1,4 @@
-//! Debian's Patroni with etcd on three hosts, with `synchronous_mode`. Either a callback moves the service's address
+//! The newest Patroni of PyPI with etcd on three hosts, with `synchronous_mode`. Either a callback moves the service's address
 //! with the same agent that rgmanager uses, or HAProxy on a fourth host has that address.
 
 use anyhow::{Context, Result};
@@ -21,7 +21,9 @@ const SHORTEST_TIMEOUTS: &str = "ttl: 20, loop_wait: 1, retry_timeout: 3";
 /// is 5 s less than `ttl`.
 const WATCHDOG: &str = "watchdog: {mode: required, driver: testing, device: /dev/watchdog0}\n";
 
-const DROP_IN: &str = "[Unit]\nWants=callback.socket\n[Service]\nExecStartPre=-+/bin/chown postgres /dev/watchdog0\n";
+const DROP_IN: &str = "[Unit]\nWants=callback.socket\n[Service]\nExecStartPre=-+/bin/chown postgres /dev/watchdog0\n\
+    ExecStartPre=+/usr/bin/python3 -m zipfile -e /opt/patroni.whl /opt/patroni\nEnvironment=PYTHONPATH=/opt/patroni\n\
+    ExecStart=\nExecStart=/usr/bin/python3 -m patroni /etc/patroni/config.yml\n";
 
 /// Continues the section `postgresql`.
 const CALLBACKS: &str = "  callbacks: {on_start: /usr/local/bin/relay, on_stop: /usr/local/bin/relay, \
@@ -43,6 +45,18 @@ relay.recv(1)
 
 pub(crate) fn installed() -> bool {
     image_has("/usr/bin/patroni") && image_has("/usr/bin/etcd")
+}
+
+/// Debian's package provides the unit and the libraries, but its Patroni is years old.
+fn newest_wheel() -> Result<Vec<u8>> {
+    let folder = tempfile::tempdir()?;
+    let mut pip = std::process::Command::new("python3");
+    pip.args(["-m", "pip", "download", "--quiet", "--no-deps", "--only-binary=:all:", "patroni", "--dest"]);
+    anyhow::ensure!(pip.arg(folder.path()).status()?.success(), "pip cannot download Patroni");
+    let wheel = std::fs::read_dir(folder.path())?.next().transpose()?;
+    let wheel = wheel.ok_or_else(|| anyhow::anyhow!("pip has downloaded nothing"))?;
+    println!("{}", wheel.file_name().display());
+    Ok(std::fs::read(wheel.path())?)
 }
 
 pub(crate) struct Patroni(Lab);
@@ -109,6 +123,7 @@ impl Patroni {
                 .enable("etcd.service")
                 .enable("patroni.service"),
         )?;
+        let wheel = newest_wheel()?;
         let peer = |host: usize| format!("http://{}:2380", Nic::Ring0.address(host));
         let members = HOSTS.map(|host| format!("{}={}", host_name(host), peer(host))).join(",");
         for host in HOSTS {
@@ -120,6 +135,7 @@ impl Patroni {
                 ETCD_ADVERTISE_CLIENT_URLS={client}\n"
             );
             lab.put(host, "/etc/default/etcd", etcd, 0o644)?;
+            lab.put(host, "/opt/patroni.whl", &wheel, 0o644)?;
             let watchdog = if has_watchdog { WATCHDOG } else { "" };
             let callbacks = if has_proxy { "" } else { CALLBACKS };
             lab.put(host, "/etc/patroni/config.yml", configuration(host, timeouts) + callbacks + watchdog, 0o644)?;

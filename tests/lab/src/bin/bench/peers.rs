@@ -13,6 +13,8 @@ pub(crate) enum Peer {
     /// Pacemaker with the agent `portblock`, which wakes the clients after a failover.
     PacemakerPortblock,
     Keepalived,
+    /// keepalived that gives its peer up after as long a pause as an owner survives with rgmanager.
+    KeepalivedTuned,
     /// Patroni with a floating IP address.
     Patroni,
     /// The same with the shortest timeouts.
@@ -24,7 +26,7 @@ pub(crate) enum Peer {
 impl Peer {
     fn is_installed(self) -> bool {
         match self {
-            Self::Ours | Self::Keepalived => true,
+            Self::Ours | Self::Keepalived | Self::KeepalivedTuned => true,
             Self::Pacemaker | Self::PacemakerPortblock => pacemaker::installed(),
             Self::Patroni | Self::PatroniTuned | Self::PatroniHaproxy => patroni::installed(),
         }
