@@ -160,7 +160,7 @@ pub(crate) async fn answer_peer(
 ) -> Result<Json<NodeListAnswer>, ApiError> {
     let (_, KeyProof { proof }) = check_proof(&app, TOPIC, &question.proof).await?;
     let active = quorate_status(&app).await.and_then(|status| {
-        let nodes = status.nodes.iter().filter(|node| node.configured).map(|node| node.name.clone()).collect();
+        let nodes = status.machines().filter(|node| node.configured).map(|node| node.name.clone()).collect();
         Some(NodeList { version: status.conf.as_ref()?.version, cluster: status.cluster, nodes })
     });
     Ok(Json(NodeListAnswer { proof, active }))

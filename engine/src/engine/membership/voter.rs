@@ -17,9 +17,10 @@ use crate::types::Branch;
 const DROP_OUTS: usize = 3;
 const DROP_OUT_WINDOW_MS: u64 = 600_000;
 
-/// When the voter has lost all nodes at once, oldest first.
+/// When the voter has lost all nodes, oldest first, each with the number of their history. If the cluster has formed
+/// anew since, it was the nodes that failed.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct DropOuts(VecDeque<Time>);
+pub(crate) struct DropOuts(VecDeque<(Time, u64)>);
 
 impl Engine {
     /// Whether this daemon is the voter. That never changes while it runs.
@@ -35,7 +36,8 @@ impl Engine {
             .nodes
             .iter()
             .all(|node| joined.state.members.get(&node.id).is_some_and(|it| it.takes_services()));
-        let recent = self.drop_outs.0.iter().filter(|at| now.since_ms(**at) < DROP_OUT_WINDOW_MS);
+        let counts = |(at, history): &&(Time, u64)| now.since_ms(*at) < DROP_OUT_WINDOW_MS && *history == joined.state.history;
+        let recent = self.drop_outs.0.iter().filter(counts);
         let nodes = Vec::from_iter(joined.state.members.keys().copied());
         recent.count() >= DROP_OUTS && is_whole && self.count_votes(&joined.conf, &nodes).is_quorate()
     }
@@ -53,8 +55,9 @@ impl Engine {
     }
 
     pub(in crate::engine) fn note_drop_out(&mut self, now: Time, left: &[(GroupMember, LeftReason)]) {
-        if self.is_voter && self.view.len() == 1 && left.iter().any(|(_, reason)| *reason == LeftReason::NodeDown) {
-            self.drop_outs.0.push_back(now);
+        let Some(history) = self.replicated().filter(|_| self.is_voter).map(|state| state.history) else { return };
+        if self.view.len() == 1 && left.iter().any(|(_, reason)| *reason == LeftReason::NodeDown) {
+            self.drop_outs.0.push_back((now, history));
             self.drop_outs.0.drain(..self.drop_outs.0.len().saturating_sub(DROP_OUTS));
         }
     }

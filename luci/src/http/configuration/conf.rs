@@ -78,7 +78,7 @@ pub(in crate::http) async fn known(app: &App, who: &Principal, name: &str) -> Re
             .into(),
         )
     })?;
-    let LoadedConf { document, conf, findings } = model::conf::load(&stored.text);
+    let LoadedConf { document, conf, findings } = app.load_conf(&stored);
     let conf = conf.ok_or_else(|| {
         AppError::Conflict(
             "the cluster configuration cannot be parsed; correct it in the text editor under \

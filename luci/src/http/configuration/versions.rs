@@ -40,7 +40,7 @@ const CHANGES_SHOWN: usize = 8;
 
 async fn configure_page(app: &App, who: Principal, name: &str) -> Result<ConfigurePage, PageError> {
     let mut known = known(app, &who, name).await?;
-    let differences = app.agent_differences(&known.cluster, &model::conf::load(&known.stored.text)).await?;
+    let differences = app.agent_differences(&known.cluster, &app.load_conf(&known.stored)).await?;
     known.findings.extend(differences.iter().map(FindingLine::new));
     let versions = app.repo.confs(known.cluster.id).await?;
     let newest = app.repo.newest_digest(known.cluster.id).await?;
@@ -281,7 +281,7 @@ pub(in crate::http) async fn confirm_bring_back(
         back,
         error: None,
     };
-    let [present, earlier] = [&now, &old].map(|version| model::conf::load(&version.text));
+    let [present, earlier] = [&now, &old].map(|version| app.load_conf(version));
     if let Some((now, old)) = present.conf.as_ref().zip(earlier.conf.as_ref()) {
         let of_data = errors_of(&check_data(&present, &earlier)).next().map(explain);
         if let Some(why) = restore_obstacle(now, old).or(of_data) {
@@ -331,7 +331,7 @@ pub(in crate::http) async fn text_form(State(app): State<App>, who: Principal, c
     let stored = app.working_conf(&who, &cluster).await?;
     let stored =
         stored.ok_or_else(|| AppError::Unreachable("the configuration of this cluster is not available yet".into()))?;
-    let findings = model::conf::load(&stored.text).findings.iter().map(FindingLine::new).collect();
+    let findings = app.load_conf(&stored).findings.iter().map(FindingLine::new).collect();
     let (shell, head) = frame(&app, who, &cluster, "configure").await?;
     render(&TextPage {
         shell,

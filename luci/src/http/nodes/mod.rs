@@ -6,6 +6,7 @@ pub(super) mod pairing;
 pub(super) mod panels;
 
 use axum::extract::{Path, Query, State};
+use axum::response::{IntoResponse as _, Redirect};
 use backend::app::{App, Principal};
 use backend::repo::clusters::Cluster;
 use model::conf::edit::{AttributeChanges, Edit};
@@ -17,7 +18,7 @@ use views::nodes::pages::NodePage;
 use views::nodes::usage::UsagePanel;
 
 use self::panels::{graphs_panel, node_address, node_page};
-use super::layout::page::{Page, known_conf, render, snapshot};
+use super::layout::page::{Page, at, known_conf, render, snapshot};
 use super::layout::submit::{NextPage, respond};
 use super::lists::panels::{Filter, framed};
 use super::session::PostedForm;
@@ -49,6 +50,9 @@ pub(super) async fn node(
     Path((_, node)): Path<(String, String)>,
     Query(Range { hours }): Query<Range>,
 ) -> Page {
+    if app.node(&cluster, &node).await.is_ok_and(|node| node.is_voter) {
+        return Ok(Redirect::to(&at(&cluster, "/nodes")).into_response());
+    }
     let mut page = node_page(&app, who, &cluster.name, &node, FormErrors::default()).await?;
     if let Some(hours) = hours {
         page.graphs = graphs_panel(&app, &cluster, &node, Some(hours)).await?;

@@ -58,7 +58,7 @@ pub(in crate::http) async fn node_page(
     let snapshot = snapshot(app, &cluster);
     let working = app.page_conf(&who, &cluster).await?;
     let version = working.as_ref().map_or_else(String::new, |stored| FormBase::of(stored).to_string());
-    let conf = working.and_then(|stored| model::conf::load_view(&stored.text));
+    let conf = working.and_then(|stored| app.load_conf(&stored).conf);
     let filter = EventFilter { subject: Some(("node", name.to_owned())), ..EventFilter::default() };
     let events = app.repo.events(cluster.id, &filter, EVENTS).await?;
     let incidents = app.incidents_of(&cluster, &events).await?;

@@ -62,7 +62,7 @@ async fn page(
         value: serde_json::to_string(rule).unwrap_or_default(),
         unmet: snapshot.live().and_then(|status| unmet(rule, conf, status)),
     };
-    let findings = model::conf::load(&known.stored.text).findings;
+    let findings = app.load_conf(&known.stored).findings;
     let warnings = findings.iter().filter(|it| matches!(it.rule.as_str(), "rules-contradict" | "rule-unmet"));
     let warnings = warnings.map(explain).collect();
     let rules = conf.placement_rules().iter().map(line).collect();

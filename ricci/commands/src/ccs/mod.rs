@@ -274,12 +274,12 @@ fn check_conf(options: &Options) -> Result<String, CcsError> {
 /// rgmanager tracks which version each member has stored.
 fn compare_members() -> Result<String, CcsError> {
     let status = rgmanager_status::ask(QUICK).map_err(CcsError::new)?;
-    let in_force = status.conf.map(|conf| conf.version);
+    let in_force = status.conf.as_ref().map(|conf| conf.version);
     let other = |node: &&NodeStatus| node.member == Membership::Member && node.conf_version != in_force;
     let differing: Vec<String> =
-        status.nodes.iter().filter(other).map(|node| format!("Node: {} does not match", node.name)).collect();
+        status.machines().filter(other).map(|node| format!("Node: {} does not match", node.name)).collect();
     let absent =
-        Vec::from_iter(status.nodes.iter().filter(|node| node.member != Membership::Member).map(|node| &node.name));
+        Vec::from_iter(status.machines().filter(|node| node.member != Membership::Member).map(|node| &node.name));
     let compared = if absent.is_empty() { "nodes" } else { "members" };
     if !absent.is_empty() {
         warn(format!("only members were compared, not {}", wording::list(absent)));

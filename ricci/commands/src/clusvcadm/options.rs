@@ -155,6 +155,18 @@ pub(super) enum CliAction {
     Refused(String),
 }
 
+/// As in RHEL 6, an action on the whole cluster ignores the options after it, except those that ask to change nothing.
+fn at_once(action: CliAction, mut plan: bool, rest: impl Iterator<Item = Item>) -> CliAction {
+    for item in rest {
+        match item {
+            Item::Long("help", _) => return CliAction::Help,
+            Item::Long("plan", _) => plan = true,
+            _ => {}
+        }
+    }
+    if plan { CliAction::Refused("clusvcadm: this action has no --plan; nothing was changed".into()) } else { action }
+}
+
 pub(super) fn parse(arguments: Vec<String>) -> CliAction {
     let mut getopt = Getopt::new(&DEFINITION, arguments);
     let mut wanted = None;
@@ -166,15 +178,16 @@ pub(super) fn parse(arguments: Vec<String>) -> CliAction {
     let mut rebalance = false;
     let mut apply = false;
     let mut wish = RiskOptions::default();
-    for item in getopt.by_ref() {
+    while let Some(item) = getopt.next() {
         match item {
-            Item::Flag('l') => return CliAction::Lock { action: LockAction::Lock, output },
-            Item::Flag('u') => return CliAction::Lock { action: LockAction::Unlock, output },
+            Item::Flag('l') => return at_once(CliAction::Lock { action: LockAction::Lock, output }, plan, getopt),
+            Item::Flag('u') => return at_once(CliAction::Lock { action: LockAction::Unlock, output }, plan, getopt),
             Item::Flag('S') => return CliAction::Lock { action: LockAction::Query, output },
             Item::Flag('v') | Item::Long("version", _) => return CliAction::Version,
             Item::Long("help", _) => return CliAction::Help,
-            Item::Long("standby", Some(node)) => return CliAction::Standby { node, standby: true, output },
-            Item::Long("unstandby", Some(node)) => return CliAction::Standby { node, standby: false, output },
+            Item::Long(name @ ("standby" | "unstandby"), Some(node)) => {
+                return at_once(CliAction::Standby { node, standby: name == "standby", output }, plan, getopt);
+            }
             Item::Long("rebuild", Some(name)) => wanted = Some((Action::Rebuild, name)),
             Item::Long("discard", Some(name)) => wanted = Some((Action::Discard, name)),
             Item::Long("accept-loss", Some(name)) => wanted = Some((Action::AcceptLoss, name)),
@@ -262,6 +275,15 @@ mod tests {
 
     fn parsed(arguments: &[&str]) -> CliAction {
         parse(arguments.iter().map(|text| (*text).to_owned()).collect())
+    }
+
+    #[test]
+    fn plan_and_help_never_carry_out_an_action_on_the_cluster() {
+        for action in ["--standby=n", "--unstandby=n", "-l", "-u"] {
+            assert!(matches!(parsed(&[action, "--plan"]), CliAction::Refused(_)), "{action}");
+            assert!(matches!(parsed(&["--plan", action]), CliAction::Refused(_)), "{action}");
+            assert!(matches!(parsed(&[action, "--help"]), CliAction::Help), "{action}");
+        }
     }
 
     fn job(arguments: &[&str]) -> Job {

@@ -94,8 +94,8 @@ impl DeleteNode {
         let Failure::Findings(findings) = &mut failure else { return failure };
         for finding in findings.iter_mut().filter(|finding| finding.rule == "watchdog-two-quorums") {
             finding.hint = sentence!(
-                "remove watchdog fencing first, under Fence devices or with ccs --rmwatchdog. A two-node \
-                     cluster needs either a fence device, or a witness in addition to the watchdog"
+                "remove watchdog fencing first, under Fence devices or with ccs --rmwatchdog. Two nodes \
+                     can use watchdogs only with a voter or a witness"
             )
             .into();
         }

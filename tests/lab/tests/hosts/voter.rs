@@ -51,7 +51,8 @@ fn service_survives_a_pulled_plug_and_a_voter_that_keeps_dropping_out() {
 
     lab.pull_plug(1).unwrap();
     wait_served_by(&lab, 2);
-    lab.restore(1).unwrap();
+    // The fence agent is still trying, and may reach the BMC when that has power again.
+    wait_for("node1 to boot", SOON, || lab.restore(1).ok()).unwrap();
     wait_output(&lab, 2, "clustat | grep -c 'Online.*rgmanager'", "2");
 
     let (boots, spans) = ([1, 2].map(|host| lab.boot_id(host).unwrap()), watch.history().len());
@@ -63,7 +64,8 @@ fn service_survives_a_pulled_plug_and_a_voter_that_keeps_dropping_out() {
     }
     wait_output(&lab, VOTER, "clustat", "keeps dropping out");
     run(&lab, 1, "ccs --incversion");
-    run(&lab, VOTER, "systemctl restart rgmanager");
+    // A starting ricci asks the others at once whether its machine was deleted from the cluster.
+    run(&lab, VOTER, "systemctl restart ricci; sleep 5; test -e /etc/corosync/authkey; systemctl restart rgmanager");
     wait_output(&lab, 2, "clustat --problems", "No problems");
     wait_output(&lab, 1, "ccs --checkconf", "All nodes in sync");
     assert_eq!([1, 2].map(|host| lab.boot_id(host).unwrap()), boots);

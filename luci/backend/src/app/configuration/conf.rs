@@ -219,6 +219,11 @@ impl App {
         self.conf_with(cluster, &digest).await
     }
 
+    /// The document, the model and the findings of a version or a draft.
+    pub fn load_conf(&self, stored: &StoredConf) -> conf::LoadedConf {
+        self.conf_cache.load(&stored.text)
+    }
+
     /// The stored configuration with this digest.
     pub async fn conf_with(&self, cluster: ClusterId, digest: &ConfDigest) -> Result<Option<Arc<Conf>>, AppError> {
         if let Some(conf) = self.conf_cache.of(digest) {
@@ -251,7 +256,7 @@ impl App {
                 )
             })?,
         };
-        let loaded = conf::load(&stored.text);
+        let loaded = self.load_conf(&stored);
         Ok(CurrentConf { stored, loaded })
     }
 

@@ -226,7 +226,8 @@ async fn adopt(app: &App, task: &Task, node: &Node, paired: &[Node]) -> Result<T
     app.repo.set_task_cluster(&task.id, id).await?;
     app.watchers.start(id).await?;
     app.watchers.nudge(id);
-    let rest = names.len().saturating_sub(1 + paired.len());
+    let has_voter = model::conf::load_view(&conf.text).is_some_and(|conf| conf.voter.is_some());
+    let rest = (names.len() + usize::from(has_voter)).saturating_sub(1 + paired.len());
     Ok(match rest {
         0 => sentence!("cluster {cluster_name} added", cluster_name).into(),
         _ => sentence!(

@@ -13,7 +13,7 @@ pub(in crate::http::api) async fn newest(app: &App, cluster: &Cluster) -> Result
     let stored = app.repo.newest_conf(cluster.id).await?;
     let stored =
         stored.ok_or_else(|| AppError::Unreachable("the configuration of this cluster is not available yet".into()))?;
-    let loaded = model::conf::load(&stored.text);
+    let loaded = app.load_conf(&stored);
     Ok((stored, loaded))
 }
 

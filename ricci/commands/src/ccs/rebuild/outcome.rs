@@ -82,7 +82,7 @@ pub(super) fn report(source: &RebuildSource, nodes: &Nodes) -> Result<Vec<String
     let status = view.live().ok_or_else(|| {
         CcsError::new("no cluster member responded; find the cause on a node with: clustat --diagnose")
     })?;
-    let members = wording::list(status.nodes.iter().map(|node| &node.name).filter(|name| view.is_member(name)));
+    let members = wording::list(status.machines().map(|node| &node.name).filter(|name| view.is_member(name)));
     let services = wording::bullets("services", &Vec::from_iter(status.services.iter().map(state_line)));
     for problem in view.problems.iter().filter(|problem| problem.severity == Severity::Error) {
         warn(&problem.summary);

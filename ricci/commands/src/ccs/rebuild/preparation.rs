@@ -28,7 +28,8 @@ pub(super) fn prepare(source: &RebuildSource, target: &TargetNode) -> Result<(),
         remote.fetch(calls::PUT_SECRET.of(name), secret)?;
     }
     put_offline(remote, &source.text)?;
-    print(&format!("{node}: configuration, keys and secrets installed\n"));
+    let installed = if is_node { "configuration, keys and secrets" } else { "configuration and cluster key" };
+    print(&format!("{node}: {installed} installed\n"));
     for (service, files) in archive.files.iter().filter(|(service, _)| target.services.contains(service)) {
         let action = RebuildAction::InstallFiles {
             service: service.clone(),
