@@ -7,8 +7,7 @@ use model::status::{FactKind, FactSeverity, Subject};
 
 use crate::fold::step::FoldEffects;
 use crate::message::Hello;
-use crate::state::replicated::{ReplicatedState, node_name};
-use crate::state::voter::Voter;
+use crate::state::replicated::{ReplicatedState, Voter, node_name};
 
 impl ReplicatedState {
     /// Returns whether it is admitted. A machine that cluster.conf does not name as the voter is not.

@@ -22,7 +22,6 @@ use crate::state::fencing::watchdogs::{WatchdogPromise, watchdog_method};
 use crate::state::power_off::PowerOff;
 use crate::state::removed_resources::Leftovers;
 use crate::state::services::Services;
-use crate::state::voter::Voter;
 use crate::types::{Branch, Claim, ConfText, Doubts, Incarnation, Intent, Intents, Proofs};
 
 /// The shared state.
@@ -108,6 +107,14 @@ pub struct Member {
     pub conf_version: ConfVersion,
     /// The value of `joins` when it became clean.
     pub joined: u64,
+}
+
+/// The daemon of the voter, while it follows this state.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Voter {
+    pub id: NodeId,
+    pub incarnation: Incarnation,
+    pub boot: BootId,
 }
 
 impl Member {

@@ -2,21 +2,12 @@
 //! decision concerns it or waits for it.
 
 use model::conf::types::Conf;
-use model::ids::{BootId, NodeId};
+use model::ids::NodeId;
 use model::sentence;
 use model::sentence::Sentence;
-use serde::{Deserialize, Serialize};
 
 use crate::state::replicated::ReplicatedState;
 use crate::types::Incarnation;
-
-/// The daemon of the voter, while it follows this state.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Voter {
-    pub id: NodeId,
-    pub incarnation: Incarnation,
-    pub boot: BootId,
-}
 
 impl ReplicatedState {
     pub fn voter_id(&self) -> Option<NodeId> {

@@ -36,7 +36,8 @@ impl Engine {
             .nodes
             .iter()
             .all(|node| joined.state.members.get(&node.id).is_some_and(|it| it.takes_services()));
-        let counts = |(at, history): &&(Time, u64)| now.since_ms(*at) < DROP_OUT_WINDOW_MS && *history == joined.state.history;
+        let counts =
+            |(at, history): &&(Time, u64)| now.since_ms(*at) < DROP_OUT_WINDOW_MS && *history == joined.state.history;
         let recent = self.drop_outs.0.iter().filter(counts);
         let nodes = Vec::from_iter(joined.state.members.keys().copied());
         recent.count() >= DROP_OUTS && is_whole && self.count_votes(&joined.conf, &nodes).is_quorate()
