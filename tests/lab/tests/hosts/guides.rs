@@ -57,6 +57,7 @@ guides! {
     tasks,
     troubleshooting,
     upgrades,
+    voter,
     walkthrough,
     watchdog,
     web_application,

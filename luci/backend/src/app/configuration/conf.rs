@@ -220,7 +220,7 @@ impl App {
     }
 
     /// The document, the model and the findings of a version or a draft.
-    pub fn load_conf(&self, stored: &StoredConf) -> conf::LoadedConf {
+    pub fn load_conf(&self, stored: &StoredConf) -> LoadedConf {
         self.conf_cache.load(&stored.text)
     }
 

@@ -131,7 +131,7 @@ impl Pair {
                 std::thread::sleep(Duration::from_millis(pause_ms));
                 self.lab.restore(owner)?;
                 std::thread::sleep(Duration::from_secs(2));
-                if watch.history().iter().any(|span| span.host != owner) {
+                if !watch.finish().is_ok_and(|spans| spans.iter().all(|span| span.host == owner)) {
                     return Ok(survived);
                 }
             }
