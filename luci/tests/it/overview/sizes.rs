@@ -110,7 +110,8 @@ async fn open(stage: &Stage, width: u32) -> Window {
 /// How many of the elements are completely within the first `height` pixels of the page.
 async fn visible(window: &Window, css: &str, height: u32) -> u64 {
     let within = format!("(e) => e.checkVisibility() && e.getBoundingClientRect().bottom + scrollY <= {height}");
-    window.ask(&format!("[...document.querySelectorAll('{css}')].filter({within}).length")).await.as_u64().expect(css)
+    let count = format!("[...document.querySelectorAll('{css}')].filter({within}).length");
+    window.ask_patiently(&count).await.as_u64().expect(css)
 }
 
 /// The transcripts of `situations` have the words that the wide window shows, and no others.
@@ -249,12 +250,12 @@ async fn sixteen_nodes_and_500_services_stay_usable() {
     assert!(
         rows >= 14,
         "{rows} services on the first screen: {:.1500}",
-        window.ask("document.querySelector('main').innerText").await.to_string()
+        window.ask_patiently("document.querySelector('main').innerText").await.to_string()
     );
-    window.ask("document.querySelector('.matrix tbody a').focus()").await;
+    window.ask_patiently("document.querySelector('.matrix tbody a').focus()").await;
     press(&window, "\u{e010}\u{e013}").await;
-    assert_eq!(window.ask("document.activeElement.textContent").await, "web499", "End, then Up");
-    window.ask("document.getElementById('service-filter').focus()").await;
+    assert_eq!(window.ask_patiently("document.activeElement.textContent").await, "web499", "End, then Up");
+    window.ask_patiently("document.getElementById('service-filter').focus()").await;
     press(&window, "web25").await;
     assert_eq!(visible(&window, ROWS, 900).await, 10);
     window.driver.quit().await.expect("the window closes");

@@ -121,6 +121,13 @@ impl Window {
         said["result"]["value"].clone()
     }
 
+    /// Like `ask`, for a page with scripts that is slow to lay out. chromedriver gives `ask` only 60 s.
+    pub(crate) async fn ask_patiently(&self, expression: &str) -> Value {
+        self.driver.set_script_timeout(HUNG).await.expect("the timeout is set");
+        let said = self.driver.execute(format!("return {expression}"), Vec::new()).await;
+        said.unwrap_or_else(|error| panic!("{expression}: {error}")).json().clone()
+    }
+
     /// Clicks a link or a button, and waits for the page that follows. WebDriver's click alone can return before the
     /// browser has begun to send a form.
     pub(crate) async fn go(&self, css: &str) -> WebDriverResult<()> {
