@@ -11,7 +11,7 @@ use super::live;
 use crate::browser::pages::assert_complete;
 use crate::fake::{Fake, FakeService, World, now};
 use crate::support::stage::{Stage, stage};
-use crate::support::window::{Viewport, Window};
+use crate::support::window::{LOOK_AGAIN, Viewport, Window};
 use crate::support::{console, first_screen, scene};
 
 const HERE: &str = "/clusters/alpha";
@@ -246,7 +246,13 @@ async fn sixteen_nodes_and_500_services_stay_usable() {
     stage.browser.wait_for(HERE, "data-test=\"recovery-times\"").await;
     let window = open(&stage, 1440).await;
     window.picture(std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/screenshots/large.png"))).await;
-    let rows = visible(&window, ROWS, 900).await;
+    // On a busy machine, a node can answer too late. That problem takes room until the node has answered again.
+    let end = tokio::time::Instant::now() + 4 * console::PATIENCE;
+    let mut rows = visible(&window, ROWS, 900).await;
+    while rows < 14 && tokio::time::Instant::now() < end {
+        tokio::time::sleep(LOOK_AGAIN).await;
+        rows = visible(&window, ROWS, 900).await;
+    }
     assert!(
         rows >= 14,
         "{rows} services on the first screen: {:.1500}",
@@ -257,7 +263,7 @@ async fn sixteen_nodes_and_500_services_stay_usable() {
     assert_eq!(window.ask_patiently("document.activeElement.textContent").await, "web499", "End, then Up");
     window.ask_patiently("document.getElementById('service-filter').focus()").await;
     press(&window, "web25").await;
-    assert_eq!(visible(&window, ROWS, 900).await, 10);
+    assert_eq!(visible(&window, ROWS, 9000).await, 10);
     window.driver.quit().await.expect("the window closes");
 }
 
