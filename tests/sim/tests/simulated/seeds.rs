@@ -38,7 +38,9 @@ fn seeds_draw_every_pair_of_features_and_faults_and_also_none_of_the_features() 
 #[test]
 fn cluster_survives_while_every_fault_and_every_pair_of_features_takes_effect() {
     let mut seen: Vec<_> = (0..150).map(|seed| passing(seed, &Options::default()).effects).collect();
-    for names in pairs().chain(rows().map(|row| [row.name; 2])) {
+    // A voter replaces the quorum device, and needs this release on all members.
+    let is_possible = |names: &[&str; 2]| ![["quorum-device", "voter"], ["voter", "older-members"]].contains(names);
+    for names in pairs().filter(is_possible).chain(rows().map(|row| [row.name; 2])) {
         let has_both = |effects: &BTreeSet<&str>| names.iter().all(|name| effects.contains(name));
         if !seen.iter().any(has_both) {
             let found = (0..300).map(|seed| passing(seed, &Options::with(&names)).effects).find(has_both);
